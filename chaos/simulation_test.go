@@ -147,7 +147,7 @@ const seedsForFullCoverage = 50
 func (y *tally) requireCoverage(t *testing.T, profileName string, unsupported []experiment.FaultKind) {
 	t.Helper()
 	t.Log(y)
-	// The bounds are averages. A single seed, such as a replay, can have faults that leave little time for locks.
+	// The bounds are averages. A single seed, such as a replay, can have far fewer acquisitions than its profile.
 	if y.contended == 0 || y.seeds > 1 && (y.acquired < 10*y.seeds || y.contended < 5*y.seeds) {
 		t.Errorf("acquired %d, contended %d in %d seeds: too little to show anything", y.acquired, y.contended, y.seeds)
 	}

@@ -470,7 +470,7 @@ func TestLook_ReturnsOneAnswerPerKey(t *testing.T) {
 }
 
 // One node fails before the engine knows of it, and the others become much slower than the measured latency. Look must return
-// a reply of the slow nodes, wherever the failed node is in the key's preference order.
+// the first reply of the slow nodes, wherever the failed node is in the key's preference order.
 func TestLook_WaitsForSlowNodesIfOneNodeFails(t *testing.T) {
 	faults := map[string]func(*memnode.Node){"dead": func(n *memnode.Node) { n.Kill(false) }, "frozen": (*memnode.Node).Pause}
 	for name, inject := range faults {
@@ -486,8 +486,10 @@ func TestLook_WaitsForSlowNodesIfOneNodeFails(t *testing.T) {
 				}
 				f.nodes[faulty].Delay(0, 0)
 				inject(f.nodes[faulty])
-				if answers, err := f.Look(t.Context(), []string{key}, terms.Timeout); err != nil || answers[0].Holder != "holder" {
-					t.Errorf("node %d is %s: Look = %+v, %v, want the lock's holder", faulty, name, answers, err)
+				began := time.Now()
+				answers, err := f.Look(t.Context(), []string{key}, terms.Timeout)
+				if took := time.Since(began); err != nil || answers[0].Holder != "holder" || took > 150*ms {
+					t.Errorf("node %d is %s: Look = %+v, %v after %v, want the lock's holder within 150ms", faulty, name, answers, err, took)
 				}
 			})
 		}

@@ -1,6 +1,7 @@
 package quorum
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -65,12 +66,13 @@ func (e *Engine) inspectAll(
 // other clients.
 const keysPerPeek = 128
 
-// Look returns a single node's view of keys, so the result is only a hint. It tries the healthy nodes one at a time, in the
-// preference order of keys[0], and waits only briefly for each. Its last try goes to all nodes, with the full timeout. timeout
-// bounds each request. With no keys, Look sends nothing.
+// Look returns a single node's view of keys, so the result is only a hint. It tries the nodes one at a time, in the preference
+// order of keys[0], and waits only briefly for each. When at most one healthy node is left to try, it asks all nodes, and waits
+// for the first healthy node's reply. Suspended and quarantined nodes are a last resort. timeout bounds each request. With no
+// keys, Look sends nothing.
 //
-// The error is ctx's error or [ErrClosed]. If no node replies, it joins the errors of the requests, so it is an [ErrBusy] if any
-// of them failed because this process was too busy.
+// The error is ctx's error or [ErrClosed]. If no node replies, it is one node's error, or an [ErrBusy] if any of the
+// requests failed because this process was too busy.
 func (e *Engine) Look(ctx context.Context, keys []string, timeout time.Duration) ([]Answer, error) {
 	if len(keys) == 0 {
 		return nil, nil
@@ -81,28 +83,37 @@ func (e *Engine) Look(ctx context.Context, keys []string, timeout time.Duration)
 	defer e.calls.Done()
 	ops, order, healthy := e.planPeek(keys)
 	var failed error
+	isEnough := func(i int, ans Answer) bool { return ans.Answered() && slices.Index(order, i) < healthy }
 	for at := 0; ; at++ {
 		nodes, wait := order[at:at+1], e.latency.HedgeDelay(timeout)
 		isLast := at+1 >= healthy
-		if isLast { // the nodes that were tried may only be slower than usual, and the remaining node may be dead
+		if isLast { // the last healthy node may have failed unnoticed, and the earlier nodes may only be slower than usual
 			nodes, wait = order, timeout
 		}
-		replies, err := e.peek(ctx, nodes, ops, timeout, wait)
+		replies, err := e.peek(ctx, nodes, ops, timeout, wait, isEnough)
 		if len(replies) > 0 {
 			return replies[0], nil
 		}
 		if ctx.Err() != nil || errors.Is(err, ErrClosed) {
 			return nil, err
 		}
-		if failed = errors.Join(failed, err); isLast {
+		if failed = preferBusy(failed, err); isLast {
 			return nil, failed
 		}
 	}
 }
 
+// preferBusy returns the later error, unless it is nil or the earlier one is an [ErrBusy], after which a caller retries.
+func preferBusy(earlier, later error) error {
+	if later == nil || errors.Is(earlier, ErrBusy) {
+		return earlier
+	}
+	return later
+}
+
 // LookAtAll is like Look, but reads keys from all nodes and combines the replies. The Answer for a key is [Other] if a
 // majority has the same value, which means that the lock is held, and [Free] otherwise. A Free answer has a Holder if fewer
-// nodes have a value, so that an acquire may still fail.
+// nodes have a value, so that an acquire may still fail. Missing replies are no error, and count as Free.
 func (e *Engine) LookAtAll(ctx context.Context, keys []string, timeout time.Duration) ([]Answer, error) {
 	most := slices.Repeat([]Answer{{Verdict: Free}}, len(keys))
 	if len(keys) == 0 {
@@ -117,7 +128,7 @@ func (e *Engine) LookAtAll(ctx context.Context, keys []string, timeout time.Dura
 	// Wait only briefly at first. If no majority replies in that time, try again with the full timeout.
 	for _, wait := range []time.Duration{e.latency.HedgeDelay(timeout), timeout} {
 		var err error
-		seen, err = e.peek(ctx, order, ops, timeout, wait)
+		seen, err = e.peek(ctx, order, ops, timeout, wait, nil)
 		switch {
 		case ctx.Err() != nil:
 			return nil, ContextError(ctx)
@@ -157,12 +168,16 @@ func (e *Engine) planPeek(keys []string) (ops []Op, order []int, healthy int) {
 }
 
 // peek sends ops to each of nodes concurrently, in chunks of keysPerPeek, and waits for at most wait per chunk. It returns
-// the replies of the nodes that have answered every operation, in the order of nodes. The error is nil only if every node in
-// nodes has answered every operation. timeout bounds each request, which continues in the background after peek has stopped
-// waiting.
-func (e *Engine) peek(ctx context.Context, nodes []int, ops []Op, timeout, wait time.Duration) (complete [][]Answer, err error) {
-	ctx, cancel := context.WithTimeout(ctx, time.Duration(1+len(ops)/keysPerPeek)*wait)
-	defer cancel()
+// the replies of the nodes that have answered every operation, in the order of nodes. If there are none, the error says
+// why. timeout bounds each request, which continues in the background after peek has stopped waiting. For enough, see gather.
+func (e *Engine) peek(
+	ctx context.Context, nodes []int, ops []Op, timeout, wait time.Duration, enough func(i int, ans Answer) bool,
+) (complete [][]Answer, err error) {
+	if wait < timeout { // otherwise the requests time out by themselves, with an error that tells a busy process from a silent node
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, time.Duration(1+len(ops)/keysPerPeek)*wait)
+		defer cancel()
+	}
 	if ctx.Err() != nil {
 		return nil, ContextError(ctx)
 	}
@@ -179,15 +194,16 @@ func (e *Engine) peek(ctx context.Context, nodes []int, ops []Op, timeout, wait 
 				deliver(i, outcome)
 			})
 		}
-	}, nil, briefly)
+	}, enough, briefly)
+	var failed error
 	for _, i := range nodes {
 		if outcomes[i].Answered() {
 			complete = append(complete, replies[i])
 		} else {
-			err = errors.Join(err, outcomes[i].Err)
+			failed = preferBusy(failed, outcomes[i].Err)
 		}
 	}
-	return complete, err
+	return complete, cmp.Or(err, failed)
 }
 
 // sendChunks sends ops to the node one chunk at a time, and stops after a chunk in which an operation has failed. outcome

@@ -130,8 +130,8 @@ func TestSteadyInvalidation_ImpatientInstanceDoesNotStarveAnother(t *testing.T) 
 	})
 }
 
-// A load of 8 s, longer than the lock TTL, loses its claim or its lock after a second. The result has the value of each load,
-// which is its number.
+// A load of 8 s, longer than the lock TTL, loses its claim, its lock or neither after a second. The result has the value of
+// each load, which is its number.
 func TestLoad_SurvivesLossOfClaimOrLockIfItsResultIsOfUse(t *testing.T) {
 	invalidate := func(w *world) { testkit.Must(w.t, w.cache().Invalidate(w.t.Context(), key)) }
 	evict := func(w *world) { w.client().Del(w.t.Context(), claimKey(key)) }
@@ -194,7 +194,7 @@ func TestLoad_SurvivesLossOfClaimOrLockIfItsResultIsOfUse(t *testing.T) {
 		"a later call and a dead server":      {nil, lateCall(get), (*world).killData, "1 and 2, then nothing; 0 canceled"},
 		"the lock":                            {nil, get, (*world).killLocks, "1, then 1; 0 canceled"},
 		"the lock with RequireClaim":          {stampede.WithUnavailable(stampede.RequireClaim), get, (*world).killLocks, "1, then 1; 0 canceled"},
-		"nothing, with FailClosed":            {stampede.WithUnavailable(stampede.FailClosed), get, func(*world) {}, "1, then 1; 0 canceled"},
+		"no loss, with FailClosed":            {stampede.WithUnavailable(stampede.FailClosed), get, func(*world) {}, "1, then 1; 0 canceled"},
 		"the lock with FailClosed":            {stampede.WithUnavailable(stampede.FailClosed), get, (*world).killLocks, "ErrUnavailable, then nothing; 1 canceled"},
 		"the lock and the server with Reread": {reread, get, loseBoth, "2, then nothing; 1 canceled"},
 	}
