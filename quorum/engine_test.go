@@ -496,6 +496,37 @@ func TestLook_WaitsForSlowNodesIfOneNodeFails(t *testing.T) {
 	}
 }
 
+// An unreadNode fails each request just after its deadline, as a driver does if the process is too busy to read the reply.
+type unreadNode struct{ quorum.Node }
+
+func (unreadNode) Ask(ctx context.Context, batch []quorum.Op) []quorum.Answer {
+	<-ctx.Done()
+	time.Sleep(ms)
+	answers := make([]quorum.Answer, len(batch))
+	for i := range answers {
+		answers[i].Err = quorum.ErrBusy
+	}
+	return answers
+}
+
+// A caller retries after ErrBusy, so neither a timeout of Look nor the error of a dead node may hide it.
+func TestLook_ReportsBusyProcess(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		for busy := range 3 {
+			nodes := make([]quorum.Node, 3)
+			for i := range nodes {
+				node := memnode.New(fmt.Sprint("mem-", i), clock.Process())
+				node.Kill(false)
+				nodes[i] = node
+			}
+			nodes[busy] = unreadNode{nodes[busy]}
+			if _, err := newEngine(t, nodes, clock.Process()).Look(t.Context(), []string{key}, terms.Timeout); !errors.Is(err, quorum.ErrBusy) {
+				t.Errorf("the reply of node %d is not read in time: Look = %v, want ErrBusy", busy, err)
+			}
+		}
+	})
+}
+
 // LookAtAll reports the holder even if the nodes have become much slower than the measured latency.
 func TestLookAtAll_WaitsForSlowNodes(t *testing.T) {
 	onFleet(t, 3, func(t *testing.T, f *fleet) {
