@@ -92,16 +92,21 @@ func holdLeases(f *fixture, n int) {
 	f.want(l.Stats().Lost == 0, "%d leases lost", l.Stats().Lost)
 }
 
+// useOnce measures the token counters that names leave behind. They expire after a minute, long after the measurement.
 func useOnce(f *fixture, n int) {
 	server := own(f, redis.NewClient(&redis.Options{Addr: f.locks.Addrs()[0]}))
-	l := f.locker(redlock.WithMaxTTL(10 * time.Minute))
-	used := func() int64 {
-		memory := must.Get(server.InfoMap(f.ctx, "memory").Result())["Memory"]
-		bytes, err := strconv.ParseInt(memory["used_memory_dataset"], 10, 64)
-		f.want(err == nil, "the server does not tell its memory")
-		return bytes
+	info := func(section, field string) int64 {
+		return must.Get(strconv.ParseInt(must.Get(server.InfoMap(f.ctx, section).Result())[section][field], 10, 64))
 	}
-	before := used()
-	each(n, 256, func(i int) { must.Do(must.Get(l.Acquire(f.ctx, fmt.Sprint("name-", i))).Release(f.ctx)) })
-	f.Bytes = used() - before
+	// The buffers of a connection grow and shrink by more than a thousand names take, so memory is read after the Locker has closed.
+	memoryAfter := func(names []string) int64 {
+		others := info("Clients", "connected_clients")
+		l := f.locker()
+		each(len(names), 256, func(i int) { must.Do(must.Get(l.Acquire(f.ctx, names[i])).Release(f.ctx)) })
+		must.Do(l.Close())
+		f.await("the Locker's connections are closed", func() bool { return info("Clients", "connected_clients") <= others })
+		return info("Memory", "used_memory")
+	}
+	before := memoryAfter([]string{"loads the scripts"})
+	f.Bytes = memoryAfter(names(n)) - before
 }
