@@ -100,8 +100,8 @@ func (f *fixture) await(what string, holds func() bool) {
 }
 
 // locker returns a Locker with its own connections, as another process would have.
-func (f *fixture) locker(opts ...redlock.Option) *redlock.Locker {
-	return own(f, must.Get(redlock.Open(f.ctx, f.locks.Addrs(), append(opts, redlock.WithTTL(f.ttl))...)))
+func (f *fixture) locker() *redlock.Locker {
+	return own(f, must.Get(redlock.Open(f.ctx, f.locks.Addrs(), redlock.WithTTL(f.ttl))))
 }
 
 // client returns a client of the data server with its own connections.
