@@ -57,15 +57,22 @@ func runTick(ctx context.Context, binary string, m *ticktrial.Machine, tick time
 	cmd := exec.CommandContext(ctx, binary, "run", "--json", "--ttl", m.MaxTTL.String(), "--outage-wait", m.Wait.String(),
 		"--min-hold", (m.Wait + m.Skew).String(), "--skip-held", name, "--", "sh", "-c", "echo ran; sleep 0.2")
 	cmd.Env = append(os.Environ(), "REDLOCK_NODES="+strings.Join(m.Nodes, ","), "REDLOCK_MAX_TTL="+m.MaxTTL.String())
-	output, err := cmd.StdoutPipe()
+	// redlock closes a pipe that both streams share when the job exits, so a later loss of the lock would not be reported.
+	stdout, err := cmd.StdoutPipe()
 	if err != nil {
 		return err
 	}
-	cmd.Stderr = cmd.Stdout
+	stderr, err := cmd.StderrPipe()
+	if err != nil {
+		return err
+	}
 	if err := cmd.Start(); err != nil {
 		return err
 	}
-	record(output, m, tick)
+	var reading sync.WaitGroup
+	reading.Go(func() { record(stdout, m, tick) })
+	record(stderr, m, tick)
+	reading.Wait()
 	_ = cmd.Wait() // the test checks how often the job ran, not the exit codes
 	return nil
 }
