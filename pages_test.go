@@ -137,6 +137,38 @@ func TestPages_QuoteExistingGoCode(t *testing.T) {
 	}
 }
 
+// go test succeeds if -run matches nothing, so a command that names the wrong package would seem to confirm its page. A command
+// may run in another folder than the root, so the test compares only the end of a package's path.
+func TestPages_RunTestsInPackagesThatHaveThem(t *testing.T) {
+	tests := make(map[string]string) // the source of the test files, by folder
+	err := filepath.WalkDir(".", func(path string, _ fs.DirEntry, err error) error {
+		if err == nil && strings.HasSuffix(path, "_test.go") {
+			tests["/"+filepath.ToSlash(filepath.Dir(path))] += readText(t, path)
+		}
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	command, name, argument := regexp.MustCompile("go test [^`\n]*"), regexp.MustCompile(`\bTest[A-Z]\w+`), regexp.MustCompile(` \.(/[\w/-]+)`)
+	for path, text := range pages(t) {
+		for _, line := range command.FindAllString(text, -1) {
+			packages := argument.FindAllStringSubmatch(line, -1)
+			var code strings.Builder
+			for folder, source := range tests {
+				if len(packages) == 0 || slices.ContainsFunc(packages, func(p []string) bool { return strings.HasSuffix(folder, p[1]) }) {
+					code.WriteString(source)
+				}
+			}
+			for _, test := range name.FindAllString(line, -1) {
+				if !strings.Contains(code.String(), "\nfunc "+test) {
+					t.Errorf("%s: the packages of %q have no test %s", path, line, test)
+				}
+			}
+		}
+	}
+}
+
 // The messages in the first column of the troubleshooting tables are string constants of the product. In a quoted message,
 // "..." stands for a value.
 func TestTroubleshooting_QuotesRealMessages(t *testing.T) {
