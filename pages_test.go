@@ -137,8 +137,9 @@ func TestPages_QuoteExistingGoCode(t *testing.T) {
 	}
 }
 
-// go test succeeds if -run matches nothing, so a command that names the wrong package would seem to confirm its page. A command
-// may run in another folder than the root, so the test compares only the end of a package's path.
+// go test succeeds if -run matches nothing, so a documented command that names the wrong package passes without running a test.
+// A command may run in another folder than the root, so this test compares only the end of a package's path. For "." and for
+// patterns with "...", any package counts.
 func TestPages_RunTestsInPackagesThatHaveThem(t *testing.T) {
 	tests := make(map[string]string) // the source of the test files, by folder
 	err := filepath.WalkDir(".", func(path string, _ fs.DirEntry, err error) error {
@@ -150,13 +151,14 @@ func TestPages_RunTestsInPackagesThatHaveThem(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	command, name, argument := regexp.MustCompile("go test [^`\n]*"), regexp.MustCompile(`\bTest[A-Z]\w+`), regexp.MustCompile(` \.(/[\w/-]+)`)
+	command, name, argument := regexp.MustCompile("go test [^`\n]*"), regexp.MustCompile(`\bTest[A-Z]\w+`), regexp.MustCompile(` \.((?:/[\w-]+)+)(/\.{3})?`)
 	for path, text := range pages(t) {
 		for _, line := range command.FindAllString(text, -1) {
 			packages := argument.FindAllStringSubmatch(line, -1)
 			var code strings.Builder
 			for folder, source := range tests {
-				if len(packages) == 0 || slices.ContainsFunc(packages, func(p []string) bool { return strings.HasSuffix(folder, p[1]) }) {
+				selects := func(p []string) bool { return p[2] != "" || strings.HasSuffix(folder, p[1]) }
+				if len(packages) == 0 || slices.ContainsFunc(packages, selects) {
 					code.WriteString(source)
 				}
 			}

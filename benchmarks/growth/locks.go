@@ -92,13 +92,13 @@ func holdLeases(f *fixture, n int) {
 	f.want(l.Stats().Lost == 0, "%d leases lost", l.Stats().Lost)
 }
 
-// useOnce measures the token counters that names leave behind. They expire after a minute, long after the measurement.
+// useOnce measures the token counters that names leave behind.
 func useOnce(f *fixture, n int) {
 	server := own(f, redis.NewClient(&redis.Options{Addr: f.locks.Addrs()[0]}))
 	info := func(section, field string) int64 {
 		return must.Get(strconv.ParseInt(must.Get(server.InfoMap(f.ctx, section).Result())[section][field], 10, 64))
 	}
-	// The buffers of a connection grow and shrink by more than a thousand names take, so memory is read after the Locker has closed.
+	// Connection buffers vary by more than the memory that 1,000 names use, so memory is read after the Locker has closed.
 	memoryAfter := func(names []string) int64 {
 		others := info("Clients", "connected_clients")
 		l := f.locker()
@@ -108,5 +108,7 @@ func useOnce(f *fixture, n int) {
 		return info("Memory", "used_memory")
 	}
 	before := memoryAfter([]string{"loads the scripts"})
-	f.Bytes = memoryAfter(names(n)) - before
+	elapsed := took(func() { f.Bytes = memoryAfter(names(n)) - before })
+	f.want(f.short || elapsed < 2*redlock.DefaultMaxTTL, "the measurement took %v, so counters have expired meanwhile", elapsed)
+	f.want(f.short || f.Bytes > 0, "the server's memory changed by %d bytes", f.Bytes)
 }

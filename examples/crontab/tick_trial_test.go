@@ -57,7 +57,7 @@ func runTick(ctx context.Context, binary string, m *ticktrial.Machine, tick time
 	cmd := exec.CommandContext(ctx, binary, "run", "--json", "--ttl", m.MaxTTL.String(), "--outage-wait", m.Wait.String(),
 		"--min-hold", (m.Wait + m.Skew).String(), "--skip-held", name, "--", "sh", "-c", "echo ran; sleep 0.2")
 	cmd.Env = append(os.Environ(), "REDLOCK_NODES="+strings.Join(m.Nodes, ","), "REDLOCK_MAX_TTL="+m.MaxTTL.String())
-	// redlock closes a pipe that both streams share when the job exits, so a later loss of the lock would not be reported.
+	// Each stream needs its own pipe. redlock closes a shared pipe when the job exits, and could not report a later loss of the lock.
 	stdout, err := cmd.StdoutPipe()
 	if err != nil {
 		return err
