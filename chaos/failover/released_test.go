@@ -15,7 +15,7 @@ import (
 )
 
 // release is the latest released commit, as in internal/checks/upgrade.
-const release = "c2b5217e6150"
+const release = "444c48a731e4"
 
 // buildReleased builds testdata/released with the released version of the lock, and returns the program's path.
 func buildReleased(t *testing.T) string {

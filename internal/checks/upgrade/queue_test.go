@@ -21,6 +21,7 @@ var queueRights = map[string]struct{ keys, commands string }{
 	releaseWithoutOrder: {queueKeys, queueCommands},
 	"b47a82a52851":      {orderedQueueKeys, orderedQueueCommands},
 	"210aa2a67c45":      {orderedQueueKeys, orderedQueueCommands},
+	"c2b5217e6150":      {orderedQueueKeys, orderedQueueCommands},
 	release:             {orderedQueueKeys, orderedQueueCommands},
 }
 

@@ -16,7 +16,7 @@ import (
 
 // release is the commit of the last release. Programs written for it must keep working, and its clients must be able to
 // share servers with current ones.
-const release = "c2b5217e6150"
+const release = "444c48a731e4"
 
 // releaseData is the folder with the data that the release stored on servers; see recorded_test.go. The other folders in
 // testdata belong to earlier releases.
