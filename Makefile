@@ -189,7 +189,7 @@ prove: redis docker browser prometheus ## verify: run the tests behind the publi
 	REDLOCK_PROVE=1 $(EACH) go test -count=1 -v -timeout 60m -p 1 -run '^TestProve' ./...
 
 # Packages that only simulate: one goroutine at a time does all of it, so the race detector would find nothing, in minutes.
-SIMULATORS := ./quorum/termmodel ./quorum/tokenmodel ./quorum/quorumtest ./chaos/internal/fakeredis
+SIMULATORS := ./quorum/termmodel ./quorum/tokenmodel ./quorum/quorumtest ./internal/sim/fakeredis
 
 .PHONY: simulate simulate-seeds simulate-models
 simulate: simulate-seeds simulate-models ## verify: run each simulation profile with the seeds FIRST (1) to LAST (100)

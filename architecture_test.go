@@ -112,20 +112,20 @@ var layering = map[string][]string{
 	"redlock/gateway":           {"clock", "redlock/..."},
 
 	"chaos":                              {"clock", "quorum/quorumtest/faultproxy", "chaos/experiment", "chaos/judge", "chaos/load", "chaos/sim", "chaos/servers", "chaos/profile"},
-	"chaos/experiment":                   {"clock", "quorum", "quorum/redisnode", "redlock", "redlock/fence", "redlock/stampede", "chaos/internal/..."},
+	"chaos/experiment":                   {"clock", "quorum", "quorum/redisnode", "redlock", "redlock/fence", "redlock/stampede", "chaos/internal/...", "internal/sim/..."},
 	"chaos/judge":                        {"chaos/experiment"},                // needs only the recorded history
 	"chaos/attack":                       {},                                  // injects faults into a deployment that is already running
 	"chaos/trace":                        {"chaos/experiment", "chaos/judge"}, // judges histories that any program has logged
-	"chaos/load":                         {"chaos/experiment", "chaos/internal/..."},
-	"chaos/sim":                          {"clock", "quorum/...", "chaos/experiment", "chaos/internal/..."},
-	"chaos/servers":                      {"clock", "quorum/...", "chaos/experiment", "chaos/load", "chaos/clockshim", "chaos/trace", "chaos/internal/..."},
-	"chaos/profile":                      {"clock", "redlock", "chaos/experiment", "chaos/judge", "chaos/load", "chaos/sim", "chaos/internal/..."},
+	"chaos/load":                         {"chaos/experiment", "chaos/internal/...", "internal/sim/..."},
+	"chaos/sim":                          {"clock", "quorum/...", "chaos/experiment", "chaos/internal/...", "internal/sim/..."},
+	"chaos/servers":                      {"clock", "quorum/...", "chaos/experiment", "chaos/load", "chaos/clockshim", "chaos/trace", "chaos/internal/...", "internal/sim/..."},
+	"chaos/profile":                      {"clock", "redlock", "chaos/experiment", "chaos/judge", "chaos/load", "chaos/sim", "chaos/internal/...", "internal/sim/..."},
 	"chaos/clockshim":                    {testEnv}, // changes the clocks of child processes
 	"chaos/upgrade/api":                  {},        // lists the exported API of packages
 	"chaos/campaign":                     {"clock", "quorum/quorumtest/quantile", "redlock", "chaos", "chaos/experiment", "chaos/judge", "chaos/load", "chaos/trace", "chaos/internal/wait"},
 	"chaos/failover":                     {},
 	"chaos/trialreport":                  {}, // the results of chaos/failover, for benchmarks/publish
-	"chaos/containers":                   {"clock", "quorum/...", "redlock/...", "chaos/experiment", "chaos/servers", "chaos/clockshim", "chaos/campaign", "chaos/internal/..."},
+	"chaos/containers":                   {"clock", "quorum/...", "redlock/...", "chaos/experiment", "chaos/servers", "chaos/clockshim", "chaos/campaign", "chaos/internal/...", "internal/sim/..."},
 	"chaos/containers/cmd/redlock-chaos": {"chaos/experiment", "chaos/judge", "chaos/servers", "chaos/campaign", "chaos/attack", "chaos/containers", "chaos/trace", "quorum/quorumtest/faultproxy"},
 	"benchmarks":                         {"quorum/...", "redlock/...", "benchmarks/..."},
 	"benchmarks/measure":                 {"clock", "quorum/..."},
@@ -140,6 +140,12 @@ var layering = map[string][]string{
 	"benchmarks/peers/timeline":          {"clock", "quorum/quorumtest/redisserver", "quorum/quorumtest/topology", "redlock", "benchmarks/measure", "benchmarks/internal/timeline"},
 	"benchmarks/peers/bench":             {"benchmarks", "benchmarks/peers"},
 	"benchmarks/peers/example":           {"benchmarks", "benchmarks/peers"},
+
+	// The simulator, which the tests of every layer may use.
+	"internal/sim/rng":       {},
+	"internal/sim/machine":   {"clock"},
+	"internal/sim/network":   {"chaos/experiment", "quorum/quorumtest/faultproxy", "internal/sim/rng"},
+	"internal/sim/fakeredis": {"clock", "quorum/...", "internal/sim/..."},
 
 	// The project's own checks.
 	"internal/checks":              {},

@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/quorumlock/quorumlock/chaos/internal/rng"
 	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/internal/sim/rng"
 )
 
 // A Client is one client of a run. It acquires locks or uses a cache, and records what happens. [Load].Work receives

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/chaos/experiment"
-	"github.com/quorumlock/quorumlock/chaos/internal/rng"
+	"github.com/quorumlock/quorumlock/internal/sim/rng"
 )
 
 // A CacheUse describes how the clients of [Ask] use a cache.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/chaos/experiment"
-	"github.com/quorumlock/quorumlock/chaos/internal/rng"
+	"github.com/quorumlock/quorumlock/internal/sim/rng"
 )
 
 // A LockUse describes how the clients of [Contend] behave. Shares are from 0 to 1. With the zero value, clients try once,

@@ -10,9 +10,9 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/chaos/experiment"
-	"github.com/quorumlock/quorumlock/chaos/internal/machine"
-	"github.com/quorumlock/quorumlock/chaos/internal/rng"
 	"github.com/quorumlock/quorumlock/chaos/internal/wait"
+	"github.com/quorumlock/quorumlock/internal/sim/machine"
+	"github.com/quorumlock/quorumlock/internal/sim/rng"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/faultproxy"
 )
 

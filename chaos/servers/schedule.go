@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/chaos/experiment"
-	"github.com/quorumlock/quorumlock/chaos/internal/rng"
+	"github.com/quorumlock/quorumlock/internal/sim/rng"
 )
 
 // ProcessFaults returns a random schedule of faults that [Processes] supports and that a lock must survive:

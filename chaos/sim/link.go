@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/quorumlock/quorumlock/chaos/experiment"
-	"github.com/quorumlock/quorumlock/chaos/internal/network"
+	"github.com/quorumlock/quorumlock/internal/sim/network"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/faultproxy"
 )
 

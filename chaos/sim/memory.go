@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/chaos/experiment"
-	"github.com/quorumlock/quorumlock/chaos/internal/machine"
-	"github.com/quorumlock/quorumlock/chaos/internal/network"
 	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/internal/sim/machine"
+	"github.com/quorumlock/quorumlock/internal/sim/network"
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/memnode"
 )

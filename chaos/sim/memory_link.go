@@ -11,10 +11,10 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/chaos/experiment"
-	"github.com/quorumlock/quorumlock/chaos/internal/machine"
-	"github.com/quorumlock/quorumlock/chaos/internal/network"
-	"github.com/quorumlock/quorumlock/chaos/internal/rng"
 	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/internal/sim/machine"
+	"github.com/quorumlock/quorumlock/internal/sim/network"
+	"github.com/quorumlock/quorumlock/internal/sim/rng"
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/memnode"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/faultproxy"

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/chaos/experiment"
-	"github.com/quorumlock/quorumlock/chaos/internal/network"
+	"github.com/quorumlock/quorumlock/internal/sim/network"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/faultproxy"
 )
 

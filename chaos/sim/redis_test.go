@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorumlock/quorumlock/chaos/internal/fakeredis"
+	"github.com/quorumlock/quorumlock/internal/sim/fakeredis"
 )
 
 // A key still exists during the millisecond after its expiry time. Its remaining time must then be 0, because a negative

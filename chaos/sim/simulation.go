@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/chaos/experiment"
-	"github.com/quorumlock/quorumlock/chaos/internal/machine"
-	"github.com/quorumlock/quorumlock/chaos/internal/network"
-	"github.com/quorumlock/quorumlock/chaos/internal/rng"
+	"github.com/quorumlock/quorumlock/internal/sim/machine"
+	"github.com/quorumlock/quorumlock/internal/sim/network"
+	"github.com/quorumlock/quorumlock/internal/sim/rng"
 )
 
 // A Network says how long messages take in a simulation without faults.

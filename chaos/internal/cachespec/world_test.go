@@ -14,9 +14,9 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/quorumlock/quorumlock/chaos/internal/fakeredis"
-	"github.com/quorumlock/quorumlock/chaos/internal/network"
 	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/internal/sim/fakeredis"
+	"github.com/quorumlock/quorumlock/internal/sim/network"
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/memnode"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"

@@ -7,8 +7,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/quorumlock/quorumlock/chaos/internal/fakeredis"
 	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/internal/sim/fakeredis"
 )
 
 // Every change of a key is reported, with the state before and after it.

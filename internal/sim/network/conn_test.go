@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorumlock/quorumlock/chaos/internal/network"
+	"github.com/quorumlock/quorumlock/internal/sim/network"
 )
 
 // A deadline interrupts a read that is already blocked, and no data is lost.

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorumlock/quorumlock/chaos/internal/fakeredis"
-	"github.com/quorumlock/quorumlock/chaos/internal/network"
+	"github.com/quorumlock/quorumlock/internal/sim/fakeredis"
+	"github.com/quorumlock/quorumlock/internal/sim/network"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/faultproxy"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"

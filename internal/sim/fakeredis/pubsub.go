@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/quorumlock/quorumlock/chaos/internal/network"
-	"github.com/quorumlock/quorumlock/chaos/internal/rng"
+	"github.com/quorumlock/quorumlock/internal/sim/network"
+	"github.com/quorumlock/quorumlock/internal/sim/rng"
 )
 
 // publish sends a message to the subscribers of a channel, and returns their number.

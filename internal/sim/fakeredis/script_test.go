@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/quorumlock/quorumlock/chaos/internal/fakeredis"
+	"github.com/quorumlock/quorumlock/internal/sim/fakeredis"
 )
 
 // Programs under test may send their own scripts, so the fake must convert values between Lua and RESP as Redis does.

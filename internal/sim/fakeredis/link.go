@@ -7,7 +7,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/maintnotifications"
 
-	"github.com/quorumlock/quorumlock/chaos/internal/network"
+	"github.com/quorumlock/quorumlock/internal/sim/network"
 )
 
 // A Link is the network between one client and a server. Use [Server.Link]. All methods may be called from several

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorumlock/quorumlock/chaos/internal/rng"
+	"github.com/quorumlock/quorumlock/internal/sim/rng"
 )
 
 func TestNew_DependsOnEverySeedPart(t *testing.T) {

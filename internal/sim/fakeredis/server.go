@@ -9,9 +9,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/quorumlock/quorumlock/chaos/internal/machine"
-	"github.com/quorumlock/quorumlock/chaos/internal/network"
 	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/internal/sim/machine"
+	"github.com/quorumlock/quorumlock/internal/sim/network"
 )
 
 // A Server is an in-memory server that behaves like Redis 7.0. It can be killed, paused and wiped, and its clock can be
