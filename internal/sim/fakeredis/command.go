@@ -55,6 +55,7 @@ func commands() map[string]command {
 		"subscribe":     {arity: -2, run: subscribe},
 		"time":          {arity: 1, run: clockTime},
 		"unsubscribe":   {arity: -1, run: unsubscribe},
+		"wait":          {arity: 3, run: wait},
 		"zadd":          {arity: -4, run: zadd, keys: 1},
 		"zcard":         {arity: 2, run: zcard, keys: 1},
 		"zrange":        {arity: -4, run: zrange, keys: 1},
@@ -76,6 +77,7 @@ func (s *Server) execute(from *session, args []string) (reply Reply, alive bool)
 	if name == "set" && len(args) > 2 {
 		asked = args[2]
 	}
+	from.wrote = false
 	e := execution{server: s, session: from, now: s.millis()}
 	return e.do(args, s.auditor(from.link.Client(), name, asked)), true
 }
@@ -101,6 +103,7 @@ func (e execution) do(args []string, tell keyObserver) (reply Reply) {
 	case e.session.isRESP2Subscriber() && !whileSubscribed[name]:
 		return notWhileSubscribed(name)
 	}
+	e.admit(args)
 	e.args = args
 	defer e.server.store.watch(args[1:1+min(c.keys, len(args)-1)], e.now, tell)()
 	return c.run(&e)

@@ -22,8 +22,11 @@
 //
 // # Limits
 //
-// There are no other types, and no transactions, channel patterns, replicas or persistence. Executing a command or a
-// script takes no time.
+// There are no other types, and no transactions, channel patterns or persistence. Executing a command or a script takes no
+// time.
+//
+// Replicas have no data, and exist only in the replies to INFO and WAIT. So there are no failovers, and a silent replica
+// is never dropped, as Redis would do after repl-timeout.
 //
 // Scripts run on gopher-lua. Where it differs from Redis's Lua, the package corrects it or rejects the script; tests
 // compare all scripts of the lock and the cache with a real server.

@@ -25,6 +25,7 @@ func (s *Server) Kill(keepData bool) {
 func (s *Server) die() {
 	s.open = nil
 	s.resume()
+	s.replicas.wake()
 	clear(s.scripts)
 	for _, l := range s.links {
 		l.Abort()

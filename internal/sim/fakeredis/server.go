@@ -19,7 +19,7 @@ import (
 //
 // It supports what the lock, the cache and the client library use: DEL, EVAL, EVALSHA, EXISTS, FLUSHALL, GET, GETRANGE,
 // HDEL, HELLO, HGETALL, HMGET, HSET, INFO, MGET, PEXPIRE, PING, PTTL, PUBLISH, SCRIPT (FLUSH, LOAD), SET with NX, GET, EX
-// and PX, SUBSCRIBE, TIME, UNSUBSCRIBE, ZADD, ZCARD, ZRANGE, ZRANGEBYSCORE, ZREM and ZSCORE. All other commands are
+// and PX, SUBSCRIBE, TIME, UNSUBSCRIBE, WAIT, ZADD, ZCARD, ZRANGE, ZRANGEBYSCORE, ZREM and ZSCORE. All other commands are
 // unknown, including CLIENT SETINFO, as in Redis 7.0; the library ignores that error. There is one database, and no
 // password.
 type Server struct {
@@ -27,6 +27,7 @@ type Server struct {
 	number   int
 	seed     uint64
 	audit    func(Execution)
+	serve    func(net.Conn)
 	table    map[string]command
 	sessions sync.WaitGroup // only grows while mu is held
 
@@ -43,6 +44,8 @@ type Server struct {
 	links     []*Link    // by client
 	open      []*session // whose connections the current process has accepted
 	lostShare float64    // share of published messages that are lost
+	refuse    func(Command) string
+	replicas  replicas
 }
 
 // A Config configures a server.
@@ -54,6 +57,11 @@ type Config struct {
 	// Audit is called for every execution on a key, in order, and before the client gets the reply. It must not call the
 	// server or its links, and may be nil.
 	Audit func(Execution)
+	// Replicas is the number of replicas that the server reports. See [Server.SetReplica].
+	Replicas int
+	// Serve, if not nil, takes over each accepted connection, so that another implementation of Redis can answer over the
+	// simulated network. It must close the connection. Of the server's faults, only Kill and Restart then have an effect.
+	Serve func(net.Conn)
 }
 
 // New returns an empty server without faults. number must be unique among the servers of a run, from 0. Its wall clock
@@ -63,6 +71,7 @@ func New(number int, clk clock.Clock, c Config) *Server {
 		name: fmt.Sprintf("fake-%d", number), number: number, seed: c.Seed, audit: c.Audit, table: commands(),
 		wall: machine.NewWallClock(clk), since: time.Now().Add(-c.Uptime),
 		store: make(store), scripts: make(map[string]script), lua: newInterpreter(),
+		serve: c.Serve, replicas: newReplicas(c.Replicas),
 	}
 }
 
@@ -101,6 +110,7 @@ func (s *Server) Close() error {
 	s.mu.Lock()
 	s.shut = true
 	s.resume()
+	s.replicas.wake()
 	for _, l := range s.links {
 		l.Close()
 	}

@@ -21,6 +21,7 @@ type session struct {
 	quit    bool        // no more commands are processed
 
 	protocol int
+	wrote    bool // the current script has called a write command; only tracked for Server.Refuse
 
 	channels  []string // subscriptions; guarded by the server's mu, like published
 	published uint64   // number of messages published to this session
@@ -28,8 +29,14 @@ type session struct {
 
 // run serves the connection until one side closes it.
 func (s *session) run() {
+	accepted := s.accept()
+	if accepted && s.server.serve != nil {
+		s.leave()
+		s.server.serve(s.conn)
+		return
+	}
 	defer s.end()
-	if !s.accept() {
+	if !accepted {
 		return
 	}
 	buf := make([]byte, 4<<10)
@@ -45,6 +52,11 @@ func (s *session) run() {
 
 func (s *session) end() {
 	_ = s.conn.Close() // it may already be closed
+	s.leave()
+}
+
+// leave removes the session from the server's list.
+func (s *session) leave() {
 	s.server.mu.Lock()
 	defer s.server.mu.Unlock()
 	s.server.open = slices.DeleteFunc(s.server.open, func(other *session) bool { return other == s })
@@ -113,6 +125,9 @@ func (s *session) flush() {
 // handle executes one command.
 func (s *session) handle(args []string) {
 	reply, alive := s.server.execute(s, args)
+	if w, blocks := reply.(blockedWait); blocks {
+		reply, alive = s.awaitReplicas(w)
+	}
 	s.quit = !alive
 	if reply != nil {
 		s.reply(args, reply)

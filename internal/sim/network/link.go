@@ -178,6 +178,18 @@ func (l *Link) Reset() int {
 	return len(l.conns)
 }
 
+// Forget silently loses all later messages on the connections that have been idle for at least the given time, as a NAT
+// gateway does. Neither end is notified, and new connections work.
+func (l *Link) Forget(idle time.Duration) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, c := range l.conns {
+		if now()-max(c.in.last, c.out.last) >= int64(idle) {
+			c.in.forgotten, c.out.forgotten = true, true
+		}
+	}
+}
+
 // Abort closes the server's ends of all connections as when its process dies: data that it has sent still arrives.
 func (l *Link) Abort() {
 	l.mu.Lock()

@@ -51,6 +51,8 @@ type wire struct {
 	lost   bool  // messages written from now on are lost
 	readBy int64 // the reader's deadline, or 0
 
+	forgotten bool // messages written from now on are lost, but sever still notifies the reader
+
 	timer *time.Timer
 	wake  chan struct{}
 }
@@ -97,7 +99,7 @@ func (w *wire) rand() rng.Rand {
 
 // send starts the transmission of a message, which takes longer than others by later.
 func (w *wire) send(s segment, later time.Duration) {
-	if w.lost {
+	if w.lost || w.forgotten {
 		return
 	}
 	present, d := now(), w.rand()

@@ -180,7 +180,8 @@ end
 -- The second result is true if a probe can still show that, and the third if that probe has to be written.
 local function judgeReconnection()
   local full, partial = match(storedSyncs or '', '^(%d+)%+(%d+)$')
-  full, partial = field(stats, 'sync_full') - (full or math.huge), field(stats, 'sync_partial_ok') - (partial or math.huge)
+  full = field(stats, 'sync_full') - (full or math.huge)
+  partial = field(stats, 'sync_partial_ok') - (partial or math.huge)
   if full < 0 or partial < 0 then
     return STATISTICS_RESET
   end
