@@ -1,4 +1,4 @@
-// Package cachespec_test specifies what the cache does at every entry point, in every state of the source, the data server and
+// Package spec_test specifies what the cache does at every entry point, in every state of the source, the data server and
 // the lock nodes.
 //
 // This file is the specification. Each row is run in each state, and each such run is a cell with a subtest of its own, such
@@ -7,7 +7,7 @@
 //
 // In every cell a load takes 100 ms, callers have a deadline of 2 s, and the client has the options of the guide, with
 // timeouts of 300 ms. Two instances make each call that can load, 10 ms apart. The source has the value "new".
-package cachespec_test
+package spec_test
 
 import (
 	"time"

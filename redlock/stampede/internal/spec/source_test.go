@@ -1,4 +1,4 @@
-package cachespec_test
+package spec_test
 
 import (
 	"cmp"

@@ -1,4 +1,4 @@
-package cachespec_test
+package spec_test
 
 import (
 	"cmp"
@@ -168,7 +168,7 @@ func TestProveCache_MatchesSpecificationOnRealServer(t *testing.T) {
 }
 
 func TestGuide_ShowsTheSpecification(t *testing.T) {
-	guide, err := os.ReadFile("../../../docs/cache.md")
+	guide, err := os.ReadFile("../../../../docs/cache.md")
 	testkit.Must(t, err)
 	of := func(name string, s state) cell {
 		return rows[slices.IndexFunc(rows, func(r row) bool { return r.name == name })].expected(variants[0], s)
