@@ -83,7 +83,7 @@ LONG_TEST = $(GO_TEST) -short -count=1 -p $(PROCESSORS) -parallel $(PROCESSORS)
 
 # What programs import. Its tests need nothing but Redis; those that take long are named TestProve. The packages whose tests
 # wait longest come first, so that other packages are compiled meanwhile.
-LIBRARY := ./redlock/taskqueue ./redlock/reconfigure . ./clock/... ./quorum/... ./redlock/stampede ./redlock/...
+LIBRARY := ./redlock/taskqueue ./redlock/reconfigure ./internal/checks/repo ./clock/... ./quorum/... ./redlock/stampede ./redlock/...
 
 .PHONY: demo
 demo: ## first: let eight workers share a lock while servers fail, for 15 seconds
@@ -110,7 +110,7 @@ test-changed: export REDLOCK_REDIS_IMAGE ?= local
 test-changed: redis ## test: the part of check that tests the changed packages with the race detector
 	@$(AFFECTED) -parents $(GO_TEST) -short -skip '^TestProve'
 	@$(AFFECTED) -tests TestProve $(LONG_TEST)
-	@$(GO_TEST) -race=false -short -skip '^TestProve' . ./internal/checks
+	@$(GO_TEST) -race=false -short -skip '^TestProve' ./internal/checks/repo
 	@$(GO_TEST) -race=false -run FitTheCode ./internal/checks/mutants
 
 # Its parts wait about half of the time, so they run in two chains beside each other.
@@ -210,7 +210,7 @@ upgrade: redis history ## compatibility: share servers with the released version
 
 .PHONY: installs
 installs: redis history ## compatibility: install each module and the command from a git URL
-	GOWORK=off go test -count=1 -v $(TIMEOUT) -run '^TestModulesInstallFromGit$$' .
+	GOWORK=off go test -count=1 -v $(TIMEOUT) -run '^TestModulesInstallFromGit$$' ./internal/checks/repo
 
 TRIALS_FILE := benchmarks/results/trials.jsonl
 
@@ -317,7 +317,7 @@ define LINT_FILES
 @unformatted=$$(gofmt -l .); \
 	if [[ -n "$$unformatted" ]]; then echo "not formatted, run gofmt -w on:" $$unformatted >&2; exit 1; fi
 if command -v luacheck >/dev/null; then luacheck --quiet --no-color .; fi
-@$(GO_TEST) -race=false -count=1 -run '^TestProveOtherSystems$$' .
+@$(GO_TEST) -race=false -count=1 -run '^TestProveOtherSystems$$' ./internal/checks/repo
 endef
 
 RUN_LINTER := "$(CURDIR)/$(LINT)" run --allow-parallel-runners
@@ -344,7 +344,7 @@ tidy: ## generate: go.mod and go.sum of each module
 .PHONY: golden
 golden: ## generate: the assembled Lua scripts, and the list of the dependencies of the lock
 	REDLOCK_UPDATE=1 go test -count=1 -run '^TestGeneratedScripts_' ./quorum/redisnode/internal/lua
-	REDLOCK_UPDATE=1 go test -count=1 -run '^TestLockDependencies$$' .
+	REDLOCK_UPDATE=1 go test -count=1 -run '^TestLockDependencies$$' ./internal/checks/repo
 
 .PHONY: reference
 reference: redis ## generate: docs/reference, from the code

@@ -1,4 +1,4 @@
-package quorumlock_test
+package repo_test
 
 import (
 	"path/filepath"
@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/quorumlock/quorumlock/internal/doctest"
 )
 
 const auditPage = "docs/audit.md"
@@ -33,7 +35,7 @@ func mutantTests(t *testing.T) map[string][]string {
 	}
 	tests, name := make(map[string][]string), ""
 	for _, file := range files {
-		for _, m := range regexp.MustCompile(`(?m)^# ([\w-]+): |^test: \S+ ([^/\n]+)`).FindAllStringSubmatch(readText(t, file), -1) {
+		for _, m := range regexp.MustCompile(`(?m)^# ([\w-]+): |^test: \S+ ([^/\n]+)`).FindAllStringSubmatch(doctest.Read(t, file), -1) {
 			if m[1] != "" {
 				name = m[1]
 			} else {
@@ -46,7 +48,8 @@ func mutantTests(t *testing.T) map[string][]string {
 
 // TestPages_QuoteExistingGoCode checks that the tests exist.
 func TestAudit_NamesExistingCodeAndMutantsThatItsTestsCatch(t *testing.T) {
-	page, mutants := readText(t, auditPage), mutantTests(t)
+	t.Chdir(root)
+	page, mutants := doctest.Read(t, auditPage), mutantTests(t)
 	rows := ruleRow.FindAllStringSubmatch(page, -1)
 	if numbered := regexp.MustCompile(`(?m)^\| \d`).FindAllString(page, -1); len(rows) == 0 || len(rows) != len(numbered) {
 		t.Fatalf("%d of %d rules have five columns", len(rows), len(numbered))
@@ -57,7 +60,7 @@ func TestAudit_NamesExistingCodeAndMutantsThatItsTestsCatch(t *testing.T) {
 			t.Errorf("rule %s links to no code", rule)
 		}
 		for _, link := range links {
-			if name, file := link[1], link[2]; name != filepath.Base(file) && !declares(readText(t, file), name) {
+			if name, file := link[1], link[2]; name != filepath.Base(file) && !declares(doctest.Read(t, file), name) {
 				t.Errorf("rule %s: %s does not declare %s", rule, file, name)
 			}
 		}
@@ -88,13 +91,14 @@ func declares(source, name string) bool {
 
 // An audit must fit into an afternoon.
 func TestAudit_LinksToFewLines(t *testing.T) {
+	t.Chdir(root)
 	const limit = 4000
-	for part := range strings.SplitSeq(readText(t, auditPage), "\n## ") {
+	for part := range strings.SplitSeq(doctest.Read(t, auditPage), "\n## ") {
 		lines, seen := 0, make(map[string]bool)
 		for _, link := range codeLink.FindAllStringSubmatch(part, -1) {
 			if !seen[link[2]] {
 				seen[link[2]] = true
-				lines += strings.Count(readText(t, link[2]), "\n")
+				lines += strings.Count(doctest.Read(t, link[2]), "\n")
 			}
 		}
 		title, _, _ := strings.Cut(part, "\n")
@@ -105,6 +109,7 @@ func TestAudit_LinksToFewLines(t *testing.T) {
 }
 
 func TestRules_UseNoIOGoroutineMutexOrClock(t *testing.T) {
+	t.Chdir(root)
 	allowed := []string{"cmp", "errors", "fmt", "math", "slices", "strconv", "strings", "time"}
 	impure := regexp.MustCompile(`(?m)^\s*go |\bchan\b|\btime\.(Now|Since|Until|Sleep|After|New|Tick)|\bclock\.(Clock|System|Process|Wall)|\bfmt\.(Print|Fprint)`)
 	imports := sourceImports(t)
@@ -115,7 +120,7 @@ func TestRules_UseNoIOGoroutineMutexOrClock(t *testing.T) {
 			}
 		}
 		walkFiles(t, pkg, func(file string) {
-			code := regexp.MustCompile(`//.*`).ReplaceAllString(readText(t, file), "")
+			code := regexp.MustCompile(`//.*`).ReplaceAllString(doctest.Read(t, file), "")
 			if found := impure.FindString(code); found != "" && !strings.HasSuffix(file, "_test.go") {
 				t.Errorf("%s uses %q", file, found)
 			}

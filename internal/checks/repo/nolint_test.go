@@ -1,4 +1,4 @@
-package quorumlock_test
+package repo_test
 
 import (
 	"io/fs"
@@ -12,6 +12,7 @@ import (
 // golangci-lint reports a useless nolint directive only if the named linter is enabled, so this test finds directives for
 // disabled linters.
 func TestNolint_NamesOnlyEnabledLinters(t *testing.T) {
+	t.Chdir(root)
 	config, err := os.ReadFile(".golangci.yaml")
 	if err != nil {
 		t.Fatal(err)

@@ -2,7 +2,7 @@
 
 // The race detector would make this test six times as slow, so make lint runs it instead of make test-long.
 
-package quorumlock_test
+package repo_test
 
 import (
 	"bytes"
@@ -49,6 +49,7 @@ func typeErrors(t *testing.T, system string) (faults []error) {
 	goos, arch, _ := strings.Cut(system, "/")
 	list := exec.Command("go", "list", "-deps", "-json=ImportPath,Dir,GoFiles,ImportMap,Standard",
 		"./cmd/redlock", "./clock/...", "./quorum/...", "./redlock/...")
+	list.Dir = root
 	list.Env = append(os.Environ(), "GOOS="+goos, "GOARCH="+arch, "CGO_ENABLED=0", "GOFLAGS=", "GOWORK=off")
 	out, err := list.Output()
 	if err != nil {

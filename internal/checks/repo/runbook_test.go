@@ -1,4 +1,4 @@
-package checks_test
+package repo_test
 
 import (
 	"go/ast"
@@ -39,7 +39,8 @@ const minQuote = 12
 
 // The person on call searches the runbook for the words of a log line.
 func TestRunbook_HasEveryWarningOfLibrary(t *testing.T) {
-	page, err := os.ReadFile("../../docs/troubleshooting.md")
+	t.Chdir(root)
+	page, err := os.ReadFile("docs/troubleshooting.md")
 	testkit.Must(t, err)
 	_, section, _ := strings.Cut(string(page), "\n## Log warnings\n")
 	section, _, _ = strings.Cut(section, "\n## ")
@@ -108,7 +109,7 @@ func loggedMessages(t *testing.T) (messages []string) {
 // inspectLibrary calls visit for each node of the library's source.
 func inspectLibrary(t *testing.T, visit func(ast.Node)) {
 	t.Helper()
-	for _, folder := range []string{"../../quorum", "../../redlock", "../advice"} {
+	for _, folder := range []string{"quorum", "redlock", "internal/advice"} {
 		testkit.Must(t, filepath.WalkDir(folder, func(path string, _ fs.DirEntry, err error) error {
 			if err != nil || filepath.Ext(path) != ".go" || strings.Contains(path, "test") {
 				return err

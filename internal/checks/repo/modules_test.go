@@ -1,4 +1,4 @@
-package quorumlock_test
+package repo_test
 
 import (
 	"encoding/json"
@@ -18,6 +18,7 @@ import (
 // A user outside the checkout fetches each module from a git URL, and runs it. The go command then ignores the replace
 // directives, so a nested module has to compile with the version of the core that it requires. Only committed files count.
 func TestModulesInstallFromGit(t *testing.T) {
+	t.Chdir(root)
 	if testing.Short() {
 		t.Skip("compiling all modules and their dependencies takes minutes: make installs")
 	}
@@ -54,7 +55,7 @@ func TestModulesInstallFromGit(t *testing.T) {
 			execute(t, program, environ, "go", "mod", "init", "example.com/program")
 			execute(t, program, environ, "go", "get", pkg+"@main")
 			if folder != "examples" { // which has only programs
-				if err := os.CopyFS(program, os.DirFS(filepath.Join("testdata", "users", path.Base(pkg)))); err != nil {
+				if err := os.CopyFS(program, os.DirFS(filepath.Join(testdata, "users", path.Base(pkg)))); err != nil {
 					t.Fatal(err)
 				}
 				pkg = "."
@@ -88,6 +89,7 @@ func fromLocalGit(t *testing.T) []string {
 
 // All nested modules require the same version of the core, and the go command can resolve that version.
 func TestModules_RequireSameExistingCoreCommit(t *testing.T) {
+	t.Chdir(root)
 	const fix = "run scripts/require-core with a recent commit of the main branch"
 	var version, first string
 	for _, folder := range moduleFolders(t) {
@@ -123,6 +125,7 @@ func TestModules_RequireSameExistingCoreCommit(t *testing.T) {
 // The workspace selects the highest version that any of its modules requires. If a module requires a lower one,
 // `go run` (in the workspace) and `make test` (outside it) download and compile different code.
 func TestModules_AgreeOnDependencyVersions(t *testing.T) {
+	t.Chdir(root)
 	type requirement struct{ version, folder string }
 	first := make(map[string]requirement)
 	for _, folder := range moduleFolders(t) {

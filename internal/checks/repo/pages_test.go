@@ -1,4 +1,4 @@
-package quorumlock_test
+package repo_test
 
 import (
 	"go/scanner"
@@ -28,22 +28,14 @@ func pages(t *testing.T) map[string]string {
 			t.Fatalf("no page matches %s: %v", pattern, err)
 		}
 		for _, path := range found {
-			text[path] = readText(t, path)
+			text[path] = doctest.Read(t, path)
 		}
 	}
 	return text
 }
 
-func readText(t *testing.T, path string) string {
-	t.Helper()
-	text, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return string(text)
-}
-
 func TestPages_LinkToExistingFilesAndHeadings(t *testing.T) {
+	t.Chdir(root)
 	link := regexp.MustCompile(`\]\(([^)#]*)#?([^)]*)\)`)
 	code := regexp.MustCompile("(?s)```.*?```") // NewProducer[email](data, "mail") is not a link
 	for path, text := range pages(t) {
@@ -57,7 +49,7 @@ func TestPages_LinkToExistingFilesAndHeadings(t *testing.T) {
 			}
 			if _, err := os.Stat(target); err != nil {
 				t.Errorf("%s: the target of %s does not exist", path, to[0])
-			} else if to[2] != "" && !hasHeading(readText(t, target), to[2]) {
+			} else if to[2] != "" && !hasHeading(doctest.Read(t, target), to[2]) {
 				t.Errorf("%s: %s has no heading #%s", path, target, to[2])
 			}
 		}
@@ -66,6 +58,7 @@ func TestPages_LinkToExistingFilesAndHeadings(t *testing.T) {
 
 // The README links to few pages, so readers find the others only through the index.
 func TestPages_AreListedInIndex(t *testing.T) {
+	t.Chdir(root)
 	const index = "docs/README.md"
 	all := pages(t)
 	for path := range all {
@@ -79,12 +72,13 @@ func TestPages_AreListedInIndex(t *testing.T) {
 
 // Comments, error messages, scripts and examples refer to pages by their path from the project's root.
 func TestSources_NameExistingPages(t *testing.T) {
+	t.Chdir(root)
 	page := regexp.MustCompile(`\b(?:docs|chaos)/[a-z/-]+\.md\b`)
 	err := filepath.WalkDir(".", func(path string, _ fs.DirEntry, err error) error {
 		if err != nil || !slices.Contains([]string{".go", ".yaml", ".yml", ".txt"}, filepath.Ext(path)) {
 			return err
 		}
-		for _, name := range page.FindAllString(readText(t, path), -1) {
+		for _, name := range page.FindAllString(doctest.Read(t, path), -1) {
 			if _, err := os.Stat(name); err != nil {
 				t.Errorf("%s refers to %s, which does not exist", path, name)
 			}
@@ -113,10 +107,11 @@ func hasHeading(text, anchor string) bool {
 
 // Each Go snippet on a page appears word for word in a Go file, so it compiles. Each test that a page names exists.
 func TestPages_QuoteExistingGoCode(t *testing.T) {
+	t.Chdir(root)
 	var code strings.Builder
 	err := filepath.WalkDir(".", func(path string, _ fs.DirEntry, err error) error {
 		if err == nil && filepath.Ext(path) == ".go" {
-			code.WriteString(withoutIndent(readText(t, path)))
+			code.WriteString(withoutIndent(doctest.Read(t, path)))
 		}
 		return err
 	})
@@ -141,10 +136,11 @@ func TestPages_QuoteExistingGoCode(t *testing.T) {
 // A command may run in another folder than the root, so this test compares only the end of a package's path. For "." and for
 // patterns with "...", any package counts.
 func TestPages_RunTestsInPackagesThatHaveThem(t *testing.T) {
+	t.Chdir(root)
 	tests := make(map[string]string) // the source of the test files, by folder
 	err := filepath.WalkDir(".", func(path string, _ fs.DirEntry, err error) error {
 		if err == nil && strings.HasSuffix(path, "_test.go") {
-			tests["/"+filepath.ToSlash(filepath.Dir(path))] += readText(t, path)
+			tests["/"+filepath.ToSlash(filepath.Dir(path))] += doctest.Read(t, path)
 		}
 		return err
 	})
@@ -174,8 +170,9 @@ func TestPages_RunTestsInPackagesThatHaveThem(t *testing.T) {
 // The messages in the first column of the troubleshooting tables are string constants of the product. In a quoted message,
 // "..." stands for a value.
 func TestTroubleshooting_QuotesRealMessages(t *testing.T) {
+	t.Chdir(root)
 	texts, quoted := productTexts(t), 0
-	for _, row := range regexp.MustCompile("(?m)^\\| (`[^|]*) \\|").FindAllStringSubmatch(readText(t, "docs/troubleshooting.md"), -1) {
+	for _, row := range regexp.MustCompile("(?m)^\\| (`[^|]*) \\|").FindAllStringSubmatch(doctest.Read(t, "docs/troubleshooting.md"), -1) {
 		for _, message := range regexp.MustCompile("`([^`]+)`").FindAllStringSubmatch(row[1], -1) {
 			quoted++
 			pattern := strings.ReplaceAll(regexp.QuoteMeta(message[1]), `\.\.\.`, `%[a-z]`)
@@ -197,7 +194,7 @@ func productTexts(t *testing.T) string {
 	for _, folder := range []string{"quorum", "redlock", "internal/advice"} {
 		err := filepath.WalkDir(folder, func(path string, _ fs.DirEntry, err error) error {
 			if err == nil && filepath.Ext(path) == ".go" && !strings.Contains(path, "test") {
-				writeLiterals(&texts, []byte(readText(t, path)))
+				writeLiterals(&texts, []byte(doctest.Read(t, path)))
 			}
 			return err
 		})

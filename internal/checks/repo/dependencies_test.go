@@ -1,4 +1,4 @@
-package quorumlock_test
+package repo_test
 
 import (
 	"maps"
@@ -11,11 +11,12 @@ import (
 	"github.com/quorumlock/quorumlock/internal/doctest"
 )
 
-const dependenciesFile = "testdata/redlock-deps.golden"
+const dependenciesFile = testdata + "/redlock-deps.golden"
 
 // A program that imports package redlock also gets these modules, in these versions. The list is a golden file, so that
 // every change of it is deliberate. Accept a change with `make golden`.
 func TestLockDependencies(t *testing.T) {
+	t.Chdir(root)
 	doctest.Golden(t, dependenciesFile, lockDependencies(t))
 }
 

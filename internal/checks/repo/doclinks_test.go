@@ -1,4 +1,4 @@
-package quorumlock_test
+package repo_test
 
 import (
 	"go/ast"
@@ -16,6 +16,7 @@ var docLink = regexp.MustCompile(`\[\*?((?:[a-z]\w*\.)?[A-Z]\w*(?:\.[A-Z]\w*)?)\
 
 // Renaming an identifier can leave broken links to it in doc comments. Links to other modules are not checked.
 func TestDocLinks_NameExistingIdentifiers(t *testing.T) {
+	t.Chdir(root)
 	parsed := parsePackages(t)
 	exported := make(map[string]map[string]bool) // by package name, as in [pkg.Name]
 	for _, p := range parsed {

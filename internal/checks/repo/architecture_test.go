@@ -1,12 +1,11 @@
-// The tests at the root check the project as a whole. This file checks which package may import which.
+// This file checks which package may import which.
 
-package quorumlock_test
+package repo_test
 
 import (
 	"fmt"
 	"go/parser"
 	"go/token"
-	"io/fs"
 	"maps"
 	"path"
 	"path/filepath"
@@ -17,7 +16,6 @@ import (
 )
 
 const (
-	module  = "github.com/quorumlock/quorumlock"
 	goRedis = "github.com/redis/go-redis"
 
 	// testEnv tells Go's test cache about the programs that tests need.
@@ -252,6 +250,7 @@ func within(pkg, root string) bool {
 // A package below cmd/redlock that is missing from layering would inherit the rule for cmd/redlock, which may import every
 // command.
 func TestLayering_ListsEveryPackageOfTheCommand(t *testing.T) {
+	t.Chdir(root)
 	for pkg := range sourceImports(t) {
 		if _, listed := layering[pkg]; within(pkg, "cmd/redlock") && !listed {
 			t.Errorf("add %s to layering in architecture_test.go", pkg)
@@ -260,6 +259,7 @@ func TestLayering_ListsEveryPackageOfTheCommand(t *testing.T) {
 }
 
 func TestLayering_AllowsEveryImport(t *testing.T) {
+	t.Chdir(root)
 	imports := sourceImports(t)
 	if len(imports) == 0 {
 		t.Fatal("found no package at all, so this test tests nothing")
@@ -300,29 +300,10 @@ func sourceImports(t *testing.T) map[string]map[string]bool {
 	return imports
 }
 
-// walkFiles calls visit with the slash-separated path of every file below root, except in folders
-// that the go command skips too.
-func walkFiles(t *testing.T, root string, visit func(file string)) {
-	t.Helper()
-	err := filepath.WalkDir(root, func(file string, entry fs.DirEntry, err error) error {
-		switch {
-		case err != nil:
-			return err
-		case !entry.IsDir():
-			visit(filepath.ToSlash(file))
-		case file != root && (strings.HasPrefix(entry.Name(), ".") || strings.HasPrefix(entry.Name(), "_") || entry.Name() == "testdata"):
-			return filepath.SkipDir
-		}
-		return nil
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // Lua scripts belong in quorum/redisnode. A script in package redlock would bypass the quorum engine, and with it the
 // handling of late and lost replies.
 func TestPackageRedlock_ContainsNoLuaScripts(t *testing.T) {
+	t.Chdir(root)
 	scripts, err := filepath.Glob("redlock/*.lua")
 	if err != nil {
 		t.Fatal(err)
