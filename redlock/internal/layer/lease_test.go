@@ -29,6 +29,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/taskqueue"
 )
 
+func TestMain(m *testing.M) { os.Exit(quorumtest.LeakFree(m)) }
+
 func TestLockerDefaults_TableHasEveryLeaseOption(t *testing.T) {
 	files, err := filepath.Glob("../../*.go")
 	testkit.Must(t, err)

@@ -1,5 +1,5 @@
-// Package layertest has the table of a Locker's defaults, against which each package that acquires its own leases is tested; see
-// layer.OwnLease.
+// Package layertest supports the tests of the packages that are built on the lock. It has the table of a Locker's defaults, against
+// which each package that acquires its own leases is tested (see layer.OwnLease), and it starts replicated deployments.
 package layertest
 
 import (
