@@ -21,7 +21,7 @@ func pages(t *testing.T) map[string]string {
 	t.Helper()
 	text := make(map[string]string)
 	for _, pattern := range []string{
-		"*.md", "docs/*.md", "docs/reference/*.md", "chaos/*.md", "internal/checks/upgrade/*.md", "benchmarks/README.md", "redlock/atomic/README.md",
+		"*.md", "docs/*.md", "docs/reference/*.md", "chaos/*.md", "internal/README.md", "internal/checks/upgrade/*.md", "benchmarks/README.md", "redlock/atomic/README.md",
 	} {
 		found, err := filepath.Glob(pattern)
 		if err != nil || len(found) == 0 {
