@@ -9,8 +9,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
-
-	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
 // ErrNoCompiler means that none of gcc, cc and clang is on the PATH.
@@ -51,7 +49,7 @@ func Build(ctx context.Context, dir string) (library string, err error) {
 
 func findCompiler() (string, error) {
 	for _, name := range []string{"gcc", "cc", "clang"} {
-		if compiler, err := testenv.LookPath(name); err == nil {
+		if compiler, err := exec.LookPath(name); err == nil {
 			return compiler, nil
 		}
 	}

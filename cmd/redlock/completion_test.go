@@ -46,7 +46,7 @@ func TestCompletion_CompletesCommandsAndFlagsInBashZshAndFish(t *testing.T) {
 			if code := execute(context.Background(), []string{"completion", shell}, nil, &script, &errs); code != 0 {
 				t.Fatalf("exit code %d: %s", code, &errs)
 			}
-			binary, err := testenv.LookPath(shell)
+			binary, err := exec.LookPath(shell)
 			if err != nil {
 				testenv.Skipf(t, "this test needs %s: %v", shell, err)
 			}

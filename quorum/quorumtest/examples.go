@@ -43,7 +43,6 @@ func (r exampleRunner) Run() int {
 		_, _ = fmt.Fprintln(os.Stderr, "starting the servers for the examples:", err)
 		return 1
 	}
-	defer testenv.NoteProgram("redis-server")
 	return r.tests.Run()
 }
 

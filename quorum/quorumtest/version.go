@@ -40,7 +40,7 @@ func (v version) olderThan(major, minor int) bool {
 
 // serverVersion is that of the redis-server on the PATH, or the newest of all if it does not tell.
 var serverVersion = sync.OnceValue(func() version {
-	binary, _ := testenv.LookPath("redis-server") // without it, the command fails and prints nothing
+	binary, _ := exec.LookPath("redis-server") // without it, the command fails and prints nothing
 	out, _ := exec.Command(binary, "--version").Output()
 	return parseVersion(string(out))
 })

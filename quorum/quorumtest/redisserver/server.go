@@ -26,11 +26,10 @@ import (
 	"io"
 	"net"
 	"os"
+	"os/exec"
 	"slices"
 	"strconv"
 	"sync"
-
-	"github.com/quorumlock/quorumlock/internal/testenv"
 )
 
 // ErrNoBinary means that there is no redis-server on the PATH.
@@ -53,7 +52,7 @@ type Server struct {
 // Start runs a server on a free port of 127.0.0.1 in a fresh folder and returns once it answers.
 // ctx bounds the start alone, not the server's life.
 func Start(ctx context.Context, opts ...Option) (*Server, error) {
-	binary, err := testenv.LookPath("redis-server")
+	binary, err := exec.LookPath("redis-server")
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrNoBinary, err)
 	}

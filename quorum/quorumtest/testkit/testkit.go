@@ -6,6 +6,7 @@ package testkit
 import (
 	"errors"
 	"os"
+	"os/exec"
 	"testing"
 	"time"
 
@@ -70,8 +71,7 @@ func SkipUnlessFullRun(t testing.TB) {
 func InCI() bool { return os.Getenv("CI") == "true" }
 
 // SkipOutsideCI skips a test because the machine lacks something that the test needs. CI installs everything, so there
-// the test fails instead: a skip would hide that the test never runs. The go command does not cache a result with such a
-// skip, so the test runs as soon as the machine has what it needs.
+// the test fails instead: a skip would hide that the test never runs.
 func SkipOutsideCI(t testing.TB, format string, args ...any) {
 	t.Helper()
 	if InCI() {
@@ -80,11 +80,10 @@ func SkipOutsideCI(t testing.TB, format string, args ...any) {
 	testenv.Skipf(t, format, args...)
 }
 
-// NeedProgram calls [SkipOutsideCI] if the program is not in PATH. Otherwise, a cached result of the test is reused only
-// until the program is replaced.
+// NeedProgram calls [SkipOutsideCI] if the program is not in PATH.
 func NeedProgram(t testing.TB, name string) {
 	t.Helper()
-	if _, err := testenv.LookPath(name); err != nil {
+	if _, err := exec.LookPath(name); err != nil {
 		SkipOutsideCI(t, "this test needs %s: %v", name, err)
 	}
 }
