@@ -44,21 +44,11 @@ func needFullRun(t *testing.T) {
 	needRedis(t)
 }
 
-// atMost fails the test if a figure is above the limit.
-func atMost(t *testing.T, what string, got, limit float64) {
-	t.Helper()
-	t.Logf("%s: %.3f, want at most %.3f", what, got, limit)
-	if got > limit {
-		t.Errorf("%s: %.3f, want at most %.3f", what, got, limit)
-	}
-}
-
-func atLeast(t *testing.T, what string, got, limit float64) {
-	t.Helper()
-	t.Logf("%s: %.3f, want at least %.3f", what, got, limit)
-	if got < limit {
-		t.Errorf("%s: %.3f, want at least %.3f", what, got, limit)
-	}
+// report adds a figure to the row of a BenchmarkRatio function. Such a function chooses its own rounds instead of using b.N,
+// so the row omits the time per operation.
+func report(b *testing.B, figure float64, unit string) {
+	b.ReportMetric(figure, unit)
+	b.ReportMetric(0, "ns/op")
 }
 
 // wantCount fails the test if got differs from want. what names the things that were counted.

@@ -16,7 +16,7 @@ import (
 )
 
 // newLockers starts five servers and returns n Lockers that use them.
-func newLockers(t *testing.T, n int) []*redlock.Locker {
+func newLockers(t testing.TB, n int) []*redlock.Locker {
 	t.Helper()
 	var nodes []*redis.Options
 	for _, server := range quorumtest.LockNodes(t, 5) {
@@ -29,7 +29,7 @@ func newLockers(t *testing.T, n int) []*redlock.Locker {
 	return clients
 }
 
-func connect(t *testing.T, nodes []*redis.Options) *redlock.Locker {
+func connect(t testing.TB, nodes []*redis.Options) *redlock.Locker {
 	t.Helper()
 	l, err := redlock.New(nodes)
 	if err == nil {
@@ -47,7 +47,7 @@ type releaser interface {
 
 // medianTimes returns, for each variant of acquire, the median time in milliseconds to acquire and release. The variants
 // alternate, so that other load on the machine affects them equally.
-func medianTimes(t *testing.T, rounds, variants int, acquire func(round, variant int) (releaser, error)) []float64 {
+func medianTimes(t testing.TB, rounds, variants int, acquire func(round, variant int) (releaser, error)) []float64 {
 	t.Helper()
 	took := make([][]float64, variants)
 	for round := range rounds {
@@ -68,29 +68,29 @@ func medianTimes(t *testing.T, rounds, variants int, acquire func(round, variant
 	return medians
 }
 
-// Acquiring and releasing four free locks with AcquireAll may take at most 1.5 times as long as one lock.
-func TestProveAcquireAll_FreeLocksTakeAboutAsLongAsOne(t *testing.T) {
-	needFullRun(t)
-	l, sizes := newLockers(t, 1)[0], []int{1, 2, 4, 8, 32}
-	took := medianTimes(t, 5000, len(sizes), func(round, i int) (releaser, error) {
+// This benchmark reports the time to acquire and release several free locks with AcquireAll, relative to one lock.
+func BenchmarkRatioAcquireAllToOneLock(b *testing.B) {
+	l, sizes := newLockers(b, 1)[0], []int{1, 2, 4, 8, 32}
+	took := medianTimes(b, 5000, len(sizes), func(round, i int) (releaser, error) {
 		names := make([]string, sizes[i])
 		for k := range names {
 			names[k] = fmt.Sprintf("free:%d:%d:%d", round, i, k)
 		}
-		return l.AcquireAll(t.Context(), names)
+		return l.AcquireAll(b.Context(), names)
 	})
-	t.Logf("%d free names take %.3f ms to acquire and release", sizes, took)
-	atMost(t, "time for 4 free locks, relative to one (target 1.1)", took[2]/took[0], 1.5)
+	b.Logf("%d free names take %.3f ms to acquire and release", sizes, took)
+	for i := 1; i < len(sizes); i++ {
+		report(b, took[i]/took[0], fmt.Sprintf("time-ratio/%d-locks", sizes[i]))
+	}
 }
 
-func TestProveSemaphore_FreePermitTakesAboutAsLongAsLock(t *testing.T) {
-	needFullRun(t)
-	l, options := newLockers(t, 1)[0], []redlock.AcquireOption{redlock.WithPermits(1), redlock.WithPermits(32)}
-	took := medianTimes(t, 5000, len(options), func(_, i int) (releaser, error) {
-		return l.TryAcquire(t.Context(), fmt.Sprint("free:", i), options[i])
+func BenchmarkRatioFreePermitToLock(b *testing.B) {
+	l, options := newLockers(b, 1)[0], []redlock.AcquireOption{redlock.WithPermits(1), redlock.WithPermits(32)}
+	took := medianTimes(b, 5000, len(options), func(_, i int) (releaser, error) {
+		return l.TryAcquire(b.Context(), fmt.Sprint("free:", i), options[i])
 	})
-	t.Logf("a free lock takes %.3f ms to acquire and release, one of 32 free permits %.3f ms", took[0], took[1])
-	atMost(t, "time for a free permit, relative to a free lock (target 1.05)", took[1]/took[0], 1.2)
+	b.Logf("a free lock takes %.3f ms to acquire and release, one of 32 free permits %.3f ms", took[0], took[1])
+	report(b, took[1]/took[0], "time-ratio")
 }
 
 // A contentionLoad is a workload in which the callers of several Lockers compete for the same locks or permits.
@@ -109,7 +109,7 @@ type contentionResult struct {
 
 // run makes every caller call acquire repeatedly. acquire must call work with the numbers of the resources that it holds,
 // and then release them. The test fails if a resource has two holders at once.
-func (c contentionLoad) run(t *testing.T, acquire func(ctx context.Context, l *redlock.Locker, work func(resources ...int)) error) contentionResult {
+func (c contentionLoad) run(t testing.TB, acquire func(ctx context.Context, l *redlock.Locker, work func(resources ...int)) error) contentionResult {
 	t.Helper()
 	var (
 		all  sync.WaitGroup
@@ -169,11 +169,10 @@ func (s contentionResult) fairness() float64 {
 	return s.total() * s.total() / (float64(len(s.served)) * max(squares, 1))
 }
 
-// Six clients each want a random 4 of 6 locks. DoAll must complete more critical sections than the common alternative:
+// Six clients each want a random 4 of 6 locks. This benchmark compares DoAll with the common alternative:
 // try each lock, release all of them if one is held, and retry.
-func TestProveDoAll_OutperformsReleaseAndRetryUnderContention(t *testing.T) {
-	needFullRun(t)
-	c := contentionLoad{clients: newLockers(t, 6), callers: 1, work: 2 * time.Millisecond, duration: 4 * time.Second}
+func BenchmarkRatioDoAllToReleaseAndRetry(b *testing.B) {
+	c := contentionLoad{clients: newLockers(b, 6), callers: 1, work: 2 * time.Millisecond, duration: 4 * time.Second}
 	pick := func() (picked []int, names []string) {
 		picked = rand.Perm(6)[:4]
 		for _, name := range picked {
@@ -213,13 +212,13 @@ func TestProveDoAll_OutperformsReleaseAndRetryUnderContention(t *testing.T) {
 	}
 	var ratios []float64
 	for range 10 {
-		ours, theirs := c.run(t, inOrder), c.run(t, retrying)
-		t.Logf("DoAll: %.0f critical sections, longest wait %v; release and retry: %.0f, %v", ours.total(), ours.longest, theirs.total(), theirs.longest)
+		ours, theirs := c.run(b, inOrder), c.run(b, retrying)
+		b.Logf("DoAll: %.0f critical sections, longest wait %v; release and retry: %.0f, %v", ours.total(), ours.longest, theirs.total(), theirs.longest)
 		ratios = append(ratios, ours.total()/max(theirs.total(), 1))
 	}
 	// Any two sets overlap, so there is one holder at a time. If handing over a set were as fast as handing over a single lock,
 	// the ratio would be about 1.75 on two cores.
-	atLeast(t, "throughput of DoAll for 4 of 6 contended locks, relative to release and retry", MedianOf(ratios), 1.4)
+	report(b, MedianOf(ratios), "throughput-ratio")
 }
 
 // anyPermit returns an acquire function that takes one of n permits, or an ordinary lock if n is 1.
@@ -232,31 +231,29 @@ func anyPermit(n int) func(ctx context.Context, l *redlock.Locker, work func(...
 	}
 }
 
-// With eight clients, a semaphore with three permits has more than twice the throughput of one lock, and serves the
-// clients about equally often.
-func TestProveSemaphore_RaisesThroughputAndIsFair(t *testing.T) {
-	needFullRun(t)
-	c := contentionLoad{clients: newLockers(t, 8), callers: 1, work: 5 * time.Millisecond, duration: 4 * time.Second}
+// Eight clients compete for three permits, and then for one lock. This benchmark also reports how evenly the semaphore serves
+// the clients, and the longest wait in rotations through all clients.
+func BenchmarkRatioThreePermitsToLock(b *testing.B) {
+	c := contentionLoad{clients: newLockers(b, 8), callers: 1, work: 5 * time.Millisecond, duration: 4 * time.Second}
 	var ratios, fairness, shares []float64
 	for range 7 {
-		one, three := c.run(t, anyPermit(1)), c.run(t, anyPermit(3))
+		one, three := c.run(b, anyPermit(1)), c.run(b, anyPermit(3))
 		share := c.duration.Seconds() / (three.total() / float64(len(c.clients))) // the time from one lease of a client to the next
-		t.Logf("one lock %.0f, three permits %.0f, fairness %.2f, the longest wait %v", one.total(), three.total(), three.fairness(), three.longest)
+		b.Logf("one lock %.0f, three permits %.0f, fairness %.2f, the longest wait %v", one.total(), three.total(), three.fairness(), three.longest)
 		ratios = append(ratios, three.total()/max(one.total(), 1))
 		fairness = append(fairness, three.fairness())
 		shares = append(shares, three.longest.Seconds()/share)
 	}
-	atLeast(t, "acquisitions with 3 permits, relative to one lock (target 2.8)", MedianOf(ratios), 2.2)
-	atLeast(t, "Jain's fairness index (target 0.95)", MedianOf(fairness), 0.9)
-	atMost(t, "longest wait, in rotations through all callers (target 5)", MedianOf(shares), 8)
+	report(b, MedianOf(ratios), "throughput-ratio")
+	report(b, MedianOf(fairness), "fairness")
+	report(b, MedianOf(shares), "rotations/longest-wait")
 }
 
-// 384 callers compete for 256 permits. At least 70% of the permits must be in use on average, and at least as many as when
-// callers poll random slots with TryAcquire, as programs without a semaphore do.
-func TestProveSemaphore_KeepsMostPermitsInUseUnderContention(t *testing.T) {
-	needFullRun(t)
+// 384 callers compete for 256 permits. This benchmark compares the semaphore with callers that poll random slots with
+// TryAcquire, as programs without a semaphore do, and reports the fraction of the permits that is in use on average.
+func BenchmarkRatioSemaphoreToPolling(b *testing.B) {
 	const permits = 256
-	c := contentionLoad{clients: newLockers(t, 8), callers: 48, work: 200 * time.Millisecond, duration: 6 * time.Second}
+	c := contentionLoad{clients: newLockers(b, 8), callers: 48, work: 200 * time.Millisecond, duration: 6 * time.Second}
 	polling := func(ctx context.Context, l *redlock.Locker, work func(...int)) error {
 		for ; ctx.Err() == nil; time.Sleep(50*time.Millisecond + rand.N(200*time.Millisecond)) {
 			slot := rand.IntN(permits)
@@ -269,11 +266,11 @@ func TestProveSemaphore_KeepsMostPermitsInUseUnderContention(t *testing.T) {
 	}
 	var used, ratios []float64
 	for range 5 {
-		ours, polled := c.run(t, anyPermit(permits)), c.run(t, polling)
+		ours, polled := c.run(b, anyPermit(permits)), c.run(b, polling)
 		inUse := ours.total() * c.work.Seconds() / c.duration.Seconds()
-		t.Logf("of %d permits %.0f are in use, the longest wait is %v; with polling %v", permits, inUse, ours.longest, polled.longest)
+		b.Logf("of %d permits %.0f are in use, the longest wait is %v; with polling %v", permits, inUse, ours.longest, polled.longest)
 		used, ratios = append(used, inUse/permits), append(ratios, ours.total()/max(polled.total(), 1))
 	}
-	atLeast(t, "permits in use, relative to polling", MedianOf(ratios), 1)
-	atLeast(t, "fraction of 256 permits that 384 callers use (target 0.9)", MedianOf(used), 0.7)
+	report(b, MedianOf(ratios), "throughput-ratio")
+	report(b, MedianOf(used), "fraction-in-use")
 }

@@ -12,7 +12,7 @@
 //     installation. TestProveRandomMoves_LockStaysSafeAndRecovers does that at random.
 //   - TestProveBrokenMigrations_KeepMutualExclusion lets the migration of a Cluster slot go wrong.
 //   - The tests in backlog_test.go let requests queue up behind lagging replicas. No lease may be lost, and no caller starve.
-//   - The tests in cost_test.go measure a group without faults.
+//   - TestProveCluster_SpreadsLoadOverShards counts the commands of each shard, without faults.
 //
 // Package topology runs the servers, and package judge checks the recorded grants. This is a separate module, so that
 // users of the lock do not download redsync and redislock.
@@ -21,10 +21,10 @@
 //
 // "make failover" runs everything in full. The size of a run depends on its form:
 //
-//	form             scenarios           random faults     cost
-//	-short           main ones, 1 trial  2 groups, 15 s    one round, not compared with the bound
-//	default          all, 1 trial        2 groups, 15 s    one round, not compared with the bound
-//	REDLOCK_PROVE=1  all, 10 trials      6 groups, 30 min  nine rounds
+//	form             scenarios           random faults
+//	-short           main ones, 1 trial  2 groups, 15 s
+//	default          all, 1 trial        2 groups, 15 s
+//	REDLOCK_PROVE=1  all, 10 trials      6 groups, 30 min
 //
 // REDLOCK_SOAK sets the duration of the random faults, and REDLOCK_SOAK_SEED their seed. The seed fixes the sequence of
 // faults, but not how they interleave with the clients' requests.

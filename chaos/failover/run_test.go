@@ -141,7 +141,7 @@ func (r row) price(subject string) trialreport.Price {
 		sum.LeasesLost += p.leasesLost
 		sum.RenewalGap = max(sum.RenewalGap, p.renewalGap)
 	}
-	sum.Pause, sum.LongestPause = median(pauses), slices.Max(pauses)
+	sum.Pause, sum.LongestPause = quantile.Of(pauses, 0.5), slices.Max(pauses)
 	return sum
 }
 

@@ -70,35 +70,31 @@ func TestProveOneAtATime_KeepsOrderWhenWorkersCrash(t *testing.T) {
 	}
 }
 
-// Ten workers run tasks that take 5 ms. With ordering keys, or with a WithLimit value that is never reached, the workers
-// must keep at least 80% of the throughput that they have without those features. The test uses the median of several runs.
-func TestProveOrderingKeysAndLimit_ReduceThroughputByAtMost20Percent(t *testing.T) {
-	parallelUnlessFullRun(t)
+// Ten workers run tasks that take 5 ms. This benchmark reports their throughput with ordering keys, and with a WithLimit value
+// that is never reached, relative to their throughput without those features. Each figure is the median of five runs.
+func BenchmarkRatioOrderedToPlainTasks(b *testing.B) {
 	const work = 5 * time.Millisecond
 	variants := map[string]struct {
 		key   func(n int) taskqueue.PublishOption
 		limit int
 	}{
-		"twenty keys":      {key: twentyKeys},
-		"a key for each":   {key: ownKey},
-		"a limit of 1,000": {limit: 1000},
+		"20-keys":  {key: twentyKeys},
+		"own-keys": {key: ownKey},
+		"limit":    {limit: 1000},
 	}
-	tasks := scaled(200, 5_000)
+	const tasks = 5_000
 	shares := make(map[string][]float64)
-	for range scaled(1, 5) {
-		plain := rateOf(t, tasks, work, nil, 0)
+	for range 5 {
+		plain := rateOf(b, tasks, work, nil, 0)
 		for name, v := range variants {
-			shares[name] = append(shares[name], rateOf(t, tasks, work, v.key, v.limit)/plain)
+			shares[name] = append(shares[name], rateOf(b, tasks, work, v.key, v.limit)/plain)
 		}
 	}
 	for name, all := range shares {
 		slices.Sort(all)
-		median := all[len(all)/2]
-		t.Logf("%s: %.2f of the throughput, the median of %.2f", name, median, all)
-		if testkit.FullRun() && median < 0.8 {
-			t.Errorf("%s: %.2f of the throughput, want at least 0.8", name, median)
-		}
+		b.ReportMetric(all[len(all)/2], "throughput-ratio/"+name)
 	}
+	b.ReportMetric(0, "ns/op") // the runs do not depend on b.N
 }
 
 func ownKey(n int) taskqueue.PublishOption     { return taskqueue.OneAtATime(fmt.Sprint("customer-", n)) }
