@@ -2,6 +2,7 @@ package safetext_test
 
 import (
 	"encoding/json"
+	"strings"
 	"testing"
 
 	"github.com/quorumlock/quorumlock/redlock/safetext"
@@ -38,9 +39,11 @@ func TestKeepBytes_AddsBase64FieldOnlyForInvalidUTF8(t *testing.T) {
 		{document{Fields: map[string]string{"a": "\x80"}}, `{"fields":{"a":"\ufffd"},"fields_base64":{"YQ==":"gA=="}}`},
 		{document{Fields: map[string]string{"\x80": "a"}}, `{"fields":{"\ufffd":"a"},"fields_base64":{"gA==":"YQ=="}}`},
 	}
+	unescape := strings.NewReplacer(`\ufffd`, "\ufffd") // since Go 1.27, encoding/json writes the character itself
 	for _, tc := range tests {
 		encoded, err := json.Marshal(tc.value)
-		if got := string(safetext.KeepBytes(append(encoded, '\n'), tc.value)); got != tc.want+"\n" || err != nil {
+		got := string(safetext.KeepBytes(append(encoded, '\n'), tc.value))
+		if unescape.Replace(got) != unescape.Replace(tc.want)+"\n" || err != nil {
 			t.Errorf("%#v: got %s, %v, want %s", tc.value, got, err, tc.want)
 		}
 	}

@@ -96,7 +96,8 @@ func TestStatusOutput_MatchesGoldenFiles(t *testing.T) {
 	}, nil)
 	var text strings.Builder
 	testkit.Must(t, errors.Join(cli.JSONFlag{}.Print(&text, d), cli.JSONFlag{JSON: true}.Print(&text, d)))
-	doctest.Golden(t, "testdata/golden/status.txt", text.String())
+	unescape := strings.NewReplacer(`\ufffd`, "\ufffd") // since Go 1.27, encoding/json writes the character itself
+	doctest.GoldenFunc(t, "testdata/golden/status.txt", text.String(), unescape.Replace)
 }
 
 func TestPermitsDocument_IsUnknownIfAnyPermitMayBeHeld(t *testing.T) {
