@@ -1,7 +1,10 @@
 package main
 
 import (
+	"encoding/json"
+	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -13,11 +16,10 @@ import (
 // The exported API and the JSON field names of the last release still exist, so programs written for it keep compiling.
 func TestAPI_IsCompatibleWithRelease(t *testing.T) {
 	tree := releasedTree(t, release)
-	for module, dependencies := range map[string]string{
-		".": "", "redlock/redlockotel": "", "redlock/redlockprom": "", "chaos/containers": "that of Docker", "benchmarks/peers": "those of etcd",
-	} {
+	largeDependencies := map[string]string{"chaos/containers": "that of Docker", "benchmarks/peers": "those of etcd"}
+	for _, module := range importableModules(t, tree) {
 		t.Run(module, func(t *testing.T) {
-			if dependencies != "" && testing.Short() && !testkit.InCI() {
+			if dependencies := largeDependencies[module]; dependencies != "" && testing.Short() && !testkit.InCI() {
 				t.Skipf("it would download dozens of modules, %s among them", dependencies)
 			}
 			released, err := api.Load(filepath.Join(tree, module))
@@ -33,6 +35,22 @@ func TestAPI_IsCompatibleWithRelease(t *testing.T) {
 			}
 		})
 	}
+}
+
+// importableModules returns the folders of the modules in a release's go.work, except those that have only programs and tests.
+func importableModules(t *testing.T, tree string) (folders []string) {
+	t.Helper()
+	var workspace struct{ Use []struct{ DiskPath string } }
+	testkit.Must(t, json.Unmarshal(run(t, tree, nil, "go", "work", "edit", "-json", "go.work"), &workspace))
+	for _, use := range workspace.Use {
+		if folder := path.Clean(use.DiskPath); folder != "examples" && folder != "chaos/failover" {
+			folders = append(folders, folder)
+		}
+	}
+	if !slices.Contains(folders, ".") {
+		t.Fatalf("the release's go.work lists %q, but not the root module", folders)
+	}
+	return folders
 }
 
 // documentedUser is the file in a release's test data that holds the ACL SETUSER command from its docs/servers.md.
