@@ -21,7 +21,8 @@ func pages(t *testing.T) map[string]string {
 	t.Helper()
 	text := make(map[string]string)
 	for _, pattern := range []string{
-		"*.md", "docs/*.md", "docs/reference/*.md", "chaos/*.md", "internal/README.md", "internal/checks/upgrade/*.md", "benchmarks/README.md", "redlock/atomic/README.md",
+		"*.md", "docs/*.md", "docs/reference/*.md", "chaos/*.md", "internal/README.md",
+		"examples/README.md", "internal/checks/upgrade/*.md", "benchmarks/README.md", "redlock/atomic/README.md",
 	} {
 		found, err := filepath.Glob(pattern)
 		if err != nil || len(found) == 0 {
@@ -68,6 +69,17 @@ func TestPages_AreListedInIndex(t *testing.T) {
 			t.Errorf("%s does not link to %s", index, name)
 		}
 	}
+}
+
+func TestExamples_AreListedInTheirReadme(t *testing.T) {
+	t.Chdir(root)
+	readme := doctest.Read(t, "examples/README.md")
+	walkFiles(t, "examples", func(file string) {
+		folder, isProgram := strings.CutSuffix(strings.TrimPrefix(file, "examples/"), "/main.go")
+		if isProgram && !strings.Contains(readme, "]("+folder+")") {
+			t.Errorf("examples/README.md does not link to %s", folder)
+		}
+	})
 }
 
 // Comments, error messages, scripts and examples refer to pages by their path from the project's root.
