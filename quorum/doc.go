@@ -82,15 +82,15 @@ package quorum
 //     [Terms.HomeFirst], which by default only waiters use, it first tries the key's home alone (home.go).
 //  4. quorum/round.go: Claim.run calls request.send for each node, which gets the [Op] from acquireOp.operation and passes
 //     it to peer.send (peer.go). The caller then blocks in decision.awaitPatiently (decision.go).
-//  5. quorum/redisnode: Node.Send (node.go) puts the Op in the node's outbox. The caller or the write loop takes a
-//     batch from the outbox (send.go), encodes it (encode.go), and writes it as one EVALSHA.
+//  5. quorum/redisnode/internal/pipe: Node.Send calls Pipe.Send (submit.go), which puts the Op in the outbox. The caller or the
+//     write loop takes a batch from the outbox (send.go), encodes it (../wire/encode.go), and writes it as one EVALSHA.
 //  6. quorum/redisnode/internal/lua: dispatch.lua runs each operation of the batch. acquire.lua stores the value with SET NX PX, and
 //     tokens.lua raises the key's fencing counter.
 //
 // And back:
 //
-//  1. quorum/redisnode: the read loop reads the reply (receive.go), decodes an Answer for each operation
-//     (decode.go), and passes it to the operation's [Receiver].
+//  1. quorum/redisnode/internal/pipe: the read loop reads the reply (receive.go), decodes an Answer for each operation
+//     (../wire/decode.go), and passes it to the operation's [Receiver].
 //  2. quorum/round.go: request.Receive updates the node's health, and stores the node's time and promise (Claim.record in
 //     evidence.go). request.finish posts the vote. When votes.count (votes.go) finds the outcome decided, decision.post wakes
 //     the caller.

@@ -1,6 +1,7 @@
 package repo_test
 
 import (
+	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -71,10 +72,50 @@ func TestAudit_NamesExistingCodeAndMutantsThatItsTestsCatch(t *testing.T) {
 			}
 		}
 	}
-	for _, row := range dutyRow.FindAllStringSubmatch(page, -1) {
+	code, duties := lockSource(t), dutyRow.FindAllStringSubmatch(page, -1)
+	if len(duties) == 0 {
+		t.Error("found no duties")
+	}
+	for _, row := range duties {
+		for _, name := range quotedIn(row[1]) {
+			if !declares(code, strings.TrimPrefix(name, "quorum.")) {
+				t.Errorf("a duty names %s, which the lock does not declare", name)
+			}
+		}
 		for _, mutant := range quotedIn(row[2]) {
 			if mutants[mutant] == nil {
 				t.Errorf("the mutant %s does not exist", mutant)
+			}
+		}
+	}
+}
+
+// lockSource returns the Go and Lua code of the library, without its tests.
+func lockSource(t *testing.T) string {
+	var source strings.Builder
+	for _, folder := range []string{"clock", "quorum", "redlock"} {
+		walkFiles(t, folder, func(file string) {
+			if ext := filepath.Ext(file); ext == ".lua" || ext == ".go" && !strings.HasSuffix(file, "_test.go") {
+				source.WriteString(doctest.Read(t, file))
+			}
+		})
+	}
+	return source.String()
+}
+
+// The tour in quorum/doc.go names files. A step that begins with a folder names files relative to that folder.
+func TestTour_NamesExistingFiles(t *testing.T) {
+	t.Chdir(root)
+	file, folder := regexp.MustCompile(`[\w./]+\.(go|lua)\b`), regexp.MustCompile(`^ ([a-z/]+):`)
+	for _, step := range regexp.MustCompile(`(?m)^//( +\d\.| #)`).Split(doctest.Read(t, "quorum/doc.go"), -1) {
+		places := []string{".", "quorum", "quorum/redisnode/internal/lua"}
+		if found := folder.FindStringSubmatch(step); found != nil {
+			places = append(places, found[1])
+		}
+		for _, name := range file.FindAllString(step, -1) {
+			exists := func(place string) bool { _, err := os.Stat(filepath.Join(place, name)); return err == nil }
+			if !slices.ContainsFunc(places, exists) {
+				t.Errorf("quorum/doc.go names %s, which is in none of %q", name, places)
 			}
 		}
 	}
