@@ -18,13 +18,11 @@ import (
 
 // fakeMake logs its target, and runs the shell commands in the file of that name in the folder state, if there is one.
 const fakeMake = `#!/bin/bash
-echo "$*" >>state/calls
-await() { until [[ -e state/$1 ]]; do sleep 0.01; done; }
+echo "$1" >>state/calls
 [[ ! -e state/$1 ]] || . "state/$1"
 `
 
-// A checkout has the project's scripts, and fakes of make, go and redis-server. Its chrt keeps the priority, because an idle
-// process can wait for minutes on a busy machine.
+// A checkout has the project's scripts, and fakes of make, go, redis-server and scripts/ensure.
 type checkout struct {
 	t   *testing.T
 	dir string
@@ -34,11 +32,12 @@ type checkout struct {
 func newCheckout(t *testing.T, targets map[string]string) checkout {
 	t.Helper()
 	files := checkouttest.Files{
-		".gitignore": "/state\n", "state/calls": "\n", "bin/make": fakeMake,
-		"bin/go": "#!/bin/sh\necho \"go $*\" >>state/calls\n", "bin/redis-server": "#!/bin/sh\n",
-		"bin/chrt": "#!/bin/sh\nshift 2\nexec \"$@\"\n",
+		".gitignore": "/state\n/.bin\n", "state/calls": "\n", "bin/make": fakeMake,
+		"bin/go": "#!/bin/sh\necho \"go $*\" >>state/calls\n", "bin/redis-server": "#!/bin/sh\n", "scripts/ensure": "#!/bin/sh\n",
 	}
-	for _, name := range []string{".ci/run", "scripts/steps", "scripts/base", "scripts/check", "scripts/report-skips"} {
+	for _, name := range []string{
+		".ci/run", "scripts/run-steps", "scripts/base", "scripts/check", "scripts/release", "scripts/report-skips", "scripts/stall", "scripts/test-long",
+	} {
 		text, err := os.ReadFile(filepath.Join("..", "..", name))
 		testkit.Must(t, err)
 		files[name] = string(text)
@@ -86,7 +85,10 @@ func (c checkout) wantEnded(name string) {
 	})
 }
 
-var allTargets = strings.Fields("test test-race test-long test-containers simulate-seeds simulate-models repeat-changed mutants-changed lint")
+var allTargets = strings.Fields("test test-race test-long test-containers simulate lint")
+
+// skipTest is a step that skips one test.
+const skipTest = `scripts/report-skips "All passed" sh -c 'echo no zsh >>"$TEST_SKIP_LOG"'`
 
 func TestCI_RunsChosenStepsAndFailsIfAnyFails(t *testing.T) {
 	for name, tc := range map[string]struct {
@@ -96,18 +98,15 @@ func TestCI_RunsChosenStepsAndFailsIfAnyFails(t *testing.T) {
 		ran     []string
 		prints  string
 	}{
-		"all steps":                  {ran: allTargets, prints: `(?m)^test-long +passed in \d+ s$`},
-		"some steps":                 {steps: []string{"mutants", "test"}, ran: []string{"test", "mutants-changed"}, prints: "#### done"},
-		"only an idle step":          {steps: []string{"lint"}, ran: []string{"lint"}, prints: "lint +passed"},
-		"an unknown step":            {steps: []string{"test", "tset"}, code: 2, prints: `unknown step "tset": want any of test test-race`},
+		"all steps":                  {ran: allTargets, prints: `(?m)^test-long +passed +\d+$`},
+		"some steps":                 {steps: []string{"lint", "test-race"}, ran: []string{"test-race", "lint"}, prints: "#### make test-race STALL="},
+		"an unknown step":            {steps: []string{"test", "tset"}, code: 2, prints: `unknown step "tset": want any of test test-race test-long`},
 		"the first step fails":       {targets: map[string]string{"test": "exit 2"}, code: 1, ran: allTargets, prints: "test +FAILED"},
-		"an idle step fails":         {targets: map[string]string{"lint": "echo why >&2; exit 2"}, code: 1, ran: allTargets, prints: "why\n#### lint FAILED"},
-		"an overlapping step fails":  {targets: map[string]string{"mutants-changed": "exit 2"}, code: 1, ran: allTargets, prints: "mutants-changed +FAILED"},
-		"a step writes a stray file": {targets: map[string]string{"test": "touch stray"}, code: 1, ran: allTargets, prints: "changed the checkout"},
+		"the last step fails":        {targets: map[string]string{"lint": "exit 2"}, code: 1, ran: allTargets, prints: "lint +FAILED"},
+		"a step writes a stray file": {targets: map[string]string{"test": "touch stray"}, code: 1, ran: []string{"test"}, prints: `\?\? stray`},
 		"a step skips tests": {
-			steps: []string{"test", "lint"}, ran: []string{"test", "lint"},
-			targets: map[string]string{"test": `scripts/report-skips "All passed" sh -c 'echo no zsh >>"$TEST_SKIP_LOG"'`},
-			prints:  `lint +passed in \d+ s\ntest +passed in \d+ s, but INCOMPLETE\n`,
+			steps: []string{"test", "lint"}, ran: []string{"test", "lint"}, targets: map[string]string{"test": skipTest},
+			prints: `test +INCOMPLETE +\d+\n +1 no zsh\nlint +passed`,
 		},
 		"no step ignores SIGINT": {
 			steps: []string{"test"}, targets: map[string]string{"test": "trap 'echo heard' INT; kill -INT $$"}, ran: []string{"test"}, prints: "heard",
@@ -128,15 +127,6 @@ func TestCI_RunsChosenStepsAndFailsIfAnyFails(t *testing.T) {
 	}
 }
 
-// The targets a and b take turns, so they can only finish if they run at the same time.
-func TestSteps_OverlapsTargetsWithoutMixingTheirOutput(t *testing.T) {
-	c := newCheckout(t, map[string]string{
-		"a": "echo a1; touch state/1; await 2; echo a2; touch state/3",
-		"b": "await 1; echo b1; touch state/2; await 3; echo b2",
-	})
-	c.want(0, []string{"scripts/steps", "a+b"}, "a1\na2\n", "output of b\nb1\nb2\n")
-}
-
 func TestCI_LeavesNoProcessBehind(t *testing.T) {
 	const children = "sleep 600 & echo $! >state/child; setsid sleep 600 & echo $! >state/daemon"
 	t.Run("after its end", func(t *testing.T) {
@@ -146,17 +136,16 @@ func TestCI_LeavesNoProcessBehind(t *testing.T) {
 		c.wantEnded("daemon")
 	})
 	t.Run("after a signal", func(t *testing.T) {
-		c := newCheckout(t, map[string]string{"test": children + "; wait", "lint": "echo $$ >state/linter; sleep 600"})
+		c := newCheckout(t, map[string]string{"test": children + "; wait"})
 		cmd := c.command(".ci/run")
 		testkit.Must(t, cmd.Start())
-		testkit.Eventually(t, "both steps run", func() bool { return c.state("daemon") != "" && c.state("linter") != "" })
+		testkit.Eventually(t, "the step runs", func() bool { return c.state("daemon") != "" })
 		testkit.Must(t, cmd.Process.Signal(syscall.SIGTERM))
 		if err := cmd.Wait(); err == nil || slices.Contains(c.calls(), "test-race") {
 			t.Errorf("the run ended with %v after %q, want a failure and no further step", err, c.calls())
 		}
-		for _, name := range []string{"child", "daemon", "linter"} {
-			c.wantEnded(name)
-		}
+		c.wantEnded("child")
+		c.wantEnded("daemon")
 	})
 }
 
@@ -167,7 +156,7 @@ func TestCheck_ComparesWorkingTreeWithBase(t *testing.T) {
 	c.want(2, append(check, "nonsense"), `BASE is "nonsense", but must be a commit`)
 
 	checkouttest.Write(t, c.dir, checkouttest.Files{"untracked": "new"})
-	c.want(0, check, "base "+first, "lint-changed +passed", "repeat-changed +passed", "mutants-changed +passed", "The checks passed")
+	c.want(0, check, "base "+first, "lint-changed +passed", "mutants-changed +passed")
 
 	checkouttest.Git(t, c.dir, "switch", "--create", "feature")
 	checkouttest.Commit(t, c.dir, nil)
@@ -177,18 +166,84 @@ func TestCheck_ComparesWorkingTreeWithBase(t *testing.T) {
 	c.want(0, append(check, "HEAD"), "^Nothing differs")
 
 	checkouttest.Write(t, c.dir, checkouttest.Files{"broken": "new"})
-	c.want(1, check, `test-changed +FAILED in \d+ s\n$`)
+	c.want(1, check, "test-changed +FAILED")
 }
 
-func TestCheck_EndsWithWhatWasLeftOut(t *testing.T) {
-	for target, tc := range map[string]struct{ commands, ending string }{
-		"mutants-changed": {`echo time >"$INCOMPLETE_LOG"`, `\nINCOMPLETE: .* make mutants-changed BASE=\w+ FOR=1h MUTANTS_FOR=1h\n$`},
-		"test-changed":    {`echo no zsh >>"$TEST_SKIP_LOG"`, `\nINCOMPLETE: .*\n +1 no zsh\n$`},
-	} {
-		c := newCheckout(t, map[string]string{target: tc.commands})
-		checkouttest.Write(t, c.dir, checkouttest.Files{"untracked": "new"})
-		c.want(0, []string{"scripts/check"}, tc.ending)
+// release runs scripts/release as [checkout.want] does, and returns the targets that it has run.
+func (c checkout) release(code int, patterns ...string) []string {
+	c.t.Helper()
+	checkouttest.Write(c.t, c.dir, checkouttest.Files{"state/calls": "\n"})
+	c.want(code, []string{"scripts/release"}, patterns...)
+	return strings.Fields(c.state("calls"))
+}
+
+func TestRelease_RepeatsOnlyWhatHasNotPassedOnThisCommit(t *testing.T) {
+	c := newCheckout(t, map[string]string{
+		"versions": skipTest,
+		"model":    "[[ -e state/repaired ]] || { echo two holders; exit 2; }",
+		"prove":    "[[ -e state/repaired ]] || kill -TERM $PPID",
+	})
+	first := c.release(1, "two holders", "lint +passed", "versions +INCOMPLETE.*\n +1 no zsh", "model +FAILED", "prove +interrupted", "failover +not run")
+
+	checkouttest.Write(t, c.dir, checkouttest.Files{"state/repaired": "yes"})
+	second := c.release(0, "lint +passed", "versions +INCOMPLETE", "model +passed", "prove +passed", "failover +passed")
+	if repeated := slices.DeleteFunc(first, func(s string) bool { return !slices.Contains(second, s) }); !slices.Equal(repeated, []string{"model", "prove"}) {
+		t.Errorf("the second run repeated %q, want model and prove", repeated)
 	}
+	if third := c.release(0, "failover +passed"); len(third) > 0 {
+		t.Errorf("the third run repeated %q, want nothing", third)
+	}
+
+	checkouttest.Write(t, c.dir, checkouttest.Files{"uncommitted": "new"})
+	if ran := c.release(2, "commit or remove these changes"); len(ran) > 0 {
+		t.Errorf("ran %q with uncommitted changes, want nothing", ran)
+	}
+	checkouttest.Commit(t, c.dir, nil)
+	if ran := c.release(0); !slices.Contains(ran, "lint") {
+		t.Errorf("ran only %q on a new commit, want every step", ran)
+	}
+}
+
+// A new target that checks something must not be forgotten before a release.
+func TestRelease_RunsEveryCheckOfTheMakefile(t *testing.T) {
+	makefile, err := os.ReadFile("../../Makefile")
+	testkit.Must(t, err)
+	ran := newCheckout(t, nil).release(0)
+	for _, check := range regexp.MustCompile(`(?m)^([a-z-]+):.*## (verify|compatibility):`).FindAllSubmatch(makefile, -1) {
+		if !slices.Contains(ran, string(check[1])) {
+			t.Errorf("scripts/release does not run make %s", check[1])
+		}
+	}
+	for _, target := range ran {
+		if !strings.Contains(string(makefile), "\n"+target+":") {
+			t.Errorf("scripts/release runs make %s, which does not exist", target)
+		}
+	}
+}
+
+func TestTestLong_RunsEveryPartAndFailsIfOneFails(t *testing.T) {
+	parts := []string{"internal/e2e", "./tools", "chaos/failover", "benchmarks/peers", "examples", "redlock/redlockprom"}
+	c := newCheckout(t, nil)
+	files := checkouttest.Files{"bin/go": "#!/bin/sh\necho ./tools\n"}
+	for _, module := range strings.Fields("chaos/failover benchmarks/peers examples redlock/redlockgocron redlock/redlockotel redlock/redlockprom") {
+		files[module+"/go.mod"] = "fake"
+	}
+	checkouttest.Write(t, c.dir, files)
+	testLong := func(failing string) []string {
+		const goTest = `trap "echo $PWD $*" INT; kill -INT $$; [[ "$PWD $*" != *$0* ]]` // prints nothing if it ignores SIGINT
+		return []string{"-c", `GOFLAGS=-race scripts/test-long "$@"`, "bash", "bash", "-c", goTest, failing}
+	}
+	c.want(0, testLong("no such part"), parts...)
+	for _, failing := range parts {
+		c.want(1, testLong(failing), parts...)
+	}
+}
+
+func TestStall_FreezesCommandAndKeepsItsExitCode(t *testing.T) {
+	c := newCheckout(t, nil)
+	const untilContinued = `trap 'exit 7' CONT; while ((SECONDS < 60)); do sleep 0.05; done`
+	c.want(7, []string{"scripts/stall", "10", "bash", "-c", untilContinued})
+	c.want(2, []string{"scripts/stall", "0.7s", "true"}, "needs a positive number of milliseconds")
 }
 
 func TestReportSkips_PrintsMessageOnlyIfEveryTestRan(t *testing.T) {

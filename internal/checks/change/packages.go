@@ -20,13 +20,9 @@ type Package struct {
 	onlyTests bool
 }
 
-// Packages returns the packages that match the patterns of the go command. Without patterns, it returns the packages of
-// all modules.
-func Packages(ctx context.Context, root string, patterns ...string) ([]Package, error) {
-	if len(patterns) == 0 {
-		patterns = []string{"work"}
-	}
-	listing, err := output(ctx, root, "go", append([]string{"list", "-find", "-json=Dir,Module,GoFiles"}, patterns...)...)
+// Packages returns the packages of all modules.
+func Packages(ctx context.Context, root string) ([]Package, error) {
+	listing, err := output(ctx, root, "go", "list", "-find", "-json=Dir,Module,GoFiles", "work")
 	if err != nil {
 		return nil, err
 	}

@@ -21,8 +21,6 @@ type declaration struct {
 	identifiers map[string]bool
 }
 
-func (d *declaration) usesVirtualTime() bool { return d.identifiers["synctest"] }
-
 // declarations are the declarations in some test files, by name. Methods of different types can share a name.
 type declarations map[string][]*declaration
 

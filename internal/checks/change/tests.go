@@ -12,8 +12,6 @@ import (
 // A Test is a top-level test function.
 type Test struct {
 	Name string
-	// VirtualTime is true if the test uses testing/synctest.
-	VirtualTime bool
 
 	// uses are the test's declaration and those of its helpers in test files.
 	uses []*declaration
@@ -45,8 +43,7 @@ func Tests(root, dir string) ([]Test, error) {
 	}
 	var tests []Test
 	for _, d := range all.tests() {
-		uses := all.usedBy(d)
-		tests = append(tests, Test{Name: d.name, VirtualTime: slices.ContainsFunc(uses, (*declaration).usesVirtualTime), uses: uses})
+		tests = append(tests, Test{Name: d.name, uses: all.usedBy(d)})
 	}
 	return tests, nil
 }

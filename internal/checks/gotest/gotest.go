@@ -1,4 +1,4 @@
-// Package gotest runs go test for the checks that have a time limit, and so must be able to stop it at any moment.
+// Package gotest runs go test so that its caller can stop it at any moment, without leaving processes or files behind.
 package gotest
 
 import (
@@ -7,17 +7,6 @@ import (
 	"os/exec"
 	"time"
 )
-
-// IncompleteVariable names the file in which scripts/steps learns that a step has left something out.
-const IncompleteVariable = "INCOMPLETE_LOG"
-
-// NoteIncomplete records in file, the value of [IncompleteVariable], that the time ran out. It does nothing if file is empty.
-func NoteIncomplete(file string) error {
-	if file == "" {
-		return nil
-	}
-	return os.WriteFile(file, []byte("the time ran out\n"), 0o600)
-}
 
 // Run runs go test with args in dir, with additions to the environment, and returns all its output. If ctx is canceled, Run
 // kills the go command, its compilers and its test binaries, and removes their temporary files.

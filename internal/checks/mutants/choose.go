@@ -13,8 +13,8 @@ import (
 
 // choose returns the mutants to try. It is an error if there are none, unless -since has excluded them.
 func (o options) choose(ctx context.Context) ([]mutant, error) {
-	if o.sample < 0 || o.duration < 0 || o.parallel < 1 {
-		return nil, errors.New("-sample and -for must not be negative, and -parallel must be at least 1")
+	if o.sample < 0 || o.parallel < 1 {
+		return nil, errors.New("-sample must not be negative, and -parallel must be at least 1")
 	}
 	wanted, err := regexp.Compile(o.pick)
 	if err != nil {
@@ -43,9 +43,8 @@ func (o options) choose(ctx context.Context) ([]mutant, error) {
 	return some, nil
 }
 
-// affectedSince returns the mutants that the changes since a commit can affect. A time limit may leave out the last ones, so
-// those that are most likely to survive come first: new and edited mutants, then those whose test has changed, and then
-// those whose file has changed.
+// affectedSince returns the mutants that the changes since a commit can affect. Those that are most likely to survive come
+// first: new and edited mutants, then those whose test has changed, and then those whose file has changed.
 func affectedSince(ctx context.Context, commit string, all []mutant) ([]mutant, error) {
 	changes, err := change.Since(ctx, ".", commit)
 	if err != nil {

@@ -10,8 +10,7 @@
 // The exit code is not 0 if a mutant survives, does not build, or no longer matches the code. With -quick, surviving is
 // no failure, because such a run leaves tests out.
 //
-// With -since, only the mutants that a change can affect are tried. With -for, the run stops after a fixed time, and reports
-// how many mutants are left. That is no failure. Such a run also leaves out a mutant whose tests are too slow without it.
+// With -since, only the mutants that a change can affect are tried.
 //
 // With -all, the table names every test that notices a mutant, and so tells what each test is good for. That takes hours:
 // after an interruption, the next run goes on with the mutants that are left, unless code has changed.
@@ -32,8 +31,6 @@ import (
 	"syscall"
 	"text/tabwriter"
 	"time"
-
-	"github.com/quorumlock/quorumlock/internal/checks/gotest"
 )
 
 func main() {
@@ -42,10 +39,9 @@ func main() {
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 	defer stop()
-	o := options{selections: everyTest, incompleteLog: os.Getenv(gotest.IncompleteVariable)}
+	o := options{selections: everyTest}
 	flag.StringVar(&o.pick, "run", "", "only mutants whose name matches this regular expression")
 	flag.StringVar(&o.since, "since", "", "only mutants whose entry, file or test has changed since this `commit`, without their simulations")
-	flag.DurationVar(&o.duration, "for", 0, "stop after this time, which includes compiling; 0 means no limit")
 	flag.StringVar(&o.dir, "dir", "internal/checks/mutants", "where the *.mutant files are")
 	flag.Func("quick", "count only what go test -short -skip `regexp` notices, and print only the names of other mutants", func(skip string) error {
 		o.quick, o.selections = true, [][]string{{"-short", "-skip=" + skip}}
@@ -76,8 +72,6 @@ type options struct {
 	selections       [][]string    // flags of go test; each selection is for the mutants that survive the one before
 	all              bool          // name every test that notices a mutant
 	limit            time.Duration // for the tests of one suite; 0 means the usual one
-	duration         time.Duration // for the whole run; 0 means no limit
-	incompleteLog    string        // the file for [gotest.NoteIncomplete]
 }
 
 // everyTest runs the quick tests first: most mutants die there.
@@ -85,12 +79,7 @@ var everyTest = [][]string{{"-short", "-skip=^TestProve"}, nil}
 
 // run tries the selected mutants, and reports whether the result is as it should be.
 func run(ctx context.Context, o options, stdout, stderr io.Writer) (bool, error) {
-	if o.duration > 0 {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, o.duration)
-		defer cancel()
-	}
-	mutants, err := o.choose(context.WithoutCancel(ctx)) // even if the time runs out, the report says what is left
+	mutants, err := o.choose(ctx)
 	if err != nil {
 		return false, err
 	}
@@ -104,7 +93,7 @@ func run(ctx context.Context, o options, stdout, stderr io.Writer) (bool, error)
 			o.limit = 10 * time.Minute
 		}
 	}
-	r := &results{table: tabwriter.NewWriter(stdout, 0, 0, 2, ' ', 0), stderr: stderr, lenient: o.quick, limited: o.duration > 0}
+	r := &results{table: tabwriter.NewWriter(stdout, 0, 0, 2, ' ', 0), stderr: stderr, lenient: o.quick}
 	_, _ = fmt.Fprintln(r.table, "MUTANT\tVERDICT\tBY\tSEEDS\tTOOK")
 	cache, err := os.MkdirTemp(os.Getenv("GOTMPDIR"), "mutants-") // on the file system of the compiler's output
 	if err != nil {
@@ -125,13 +114,7 @@ func run(ctx context.Context, o options, stdout, stderr io.Writer) (bool, error)
 	for _, line := range r.abandoned {
 		_, _ = fmt.Fprintln(stdout, "mutants:", line)
 	}
-	if errors.Is(r.err, context.DeadlineExceeded) {
-		r.err = nil
-		_, _ = fmt.Fprintf(stdout, "mutants: the time ran out after %v, so %d of %d were not tried\n", o.duration, len(mutants)-r.tried, len(mutants))
-	}
-	if r.err = cmp.Or(r.err, r.brokenSuites); r.err == nil && r.tried < len(mutants) {
-		r.err = gotest.NoteIncomplete(o.incompleteLog)
-	}
+	r.err = cmp.Or(r.err, r.brokenSuites)
 	_, _ = fmt.Fprintf(stdout, "mutants: %d killed of %d\n", r.killed, r.tried)
 	return !r.failed && r.err == nil, r.err
 }
@@ -172,7 +155,6 @@ type results struct {
 	table         *tabwriter.Writer
 	stderr        io.Writer
 	lenient       bool     // mutants may survive
-	limited       bool     // the run has a time limit, so slow tests are no failure
 	abandoned     []string // says which mutants were begun but have no verdict, and why
 	notes         *checkpoint
 }
@@ -181,16 +163,13 @@ type results struct {
 func (r *results) add(m mutant, v verdict, err error, took time.Duration) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if tooSlow := errors.Is(err, errTooSlow); tooSlow || errors.Is(err, errFails) {
+	if errors.Is(err, errTooSlow) || errors.Is(err, errFails) {
 		reason, _, _ := strings.Cut(err.Error(), ":\n")
 		r.abandoned = append(r.abandoned, m.name+" was not tried, because "+reason)
-		if excused := r.limited && tooSlow; !excused && !errors.Is(r.brokenSuites, err) { // several mutants can share a suite
+		if !errors.Is(r.brokenSuites, err) { // several mutants can share a suite
 			r.brokenSuites = errors.Join(r.brokenSuites, err)
 		}
 		return r.err == nil
-	}
-	if errors.Is(err, context.DeadlineExceeded) {
-		r.abandoned = append(r.abandoned, m.name+" was interrupted")
 	}
 	if err != nil {
 		r.err = cmp.Or(r.err, err)

@@ -203,7 +203,6 @@ func TestRun_CountsKilledAndSurvivingMutants(t *testing.T) {
 		out      string // how the output ends
 		detail   string // what is printed for a survivor
 		testRuns int    // how often TestSum must run
-		left     bool   // the run is marked as incomplete
 	}{
 		"a good test kills both, and first runs once without them": {suite: "TestSum", ok: true, out: "mutants: 2 killed of 2\n", testRuns: 3},
 		"parallel workers share the baseline run": {
@@ -221,24 +220,12 @@ func TestRun_CountsKilledAndSurvivingMutants(t *testing.T) {
 			suite: "TestSum", change: func(o *options) { o.quick, o.selections = true, [][]string{{"-skip=^TestSum$"}} },
 			ok: true, out: "mutants: 0 killed of 2\n",
 		},
-		"running out of time is no failure": {
-			suite: "TestHangs", change: func(o *options) { o.duration = 2 * time.Second }, ok: true,
-			out: "wrong-sum was interrupted\nmutants: the time ran out after 2s, so 2 of 2 were not tried\nmutants: 0 killed of 0\n", left: true,
-		},
-		"a slow test does not fail a run with a time limit": {
-			suite: "TestHangs", change: func(o *options) { o.limit, o.duration = 2*time.Second, time.Hour }, ok: true, left: true,
-			out: "wrong-result was not tried, because go test  -run 'TestHangs' . takes longer than 1s, half of -timeout, without a mutant\n" +
-				"mutants: 0 killed of 0\n",
-		},
-		"a survivor fails a run with a time limit": {
-			suite: "TestNothing", change: func(o *options) { o.duration = time.Hour }, out: "mutants: 0 killed of 2\n", detail: `"wrong-sum" passes`,
-		},
 		"an unknown base": {suite: "TestSum", change: func(o *options) { o.since = "yesterday" }, err: `the base "yesterday" must be a commit`},
 		"no such mutant":  {suite: "TestSum", change: func(o *options) { o.pick = "wrong-name" }, err: "matches no mutant"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			setUpModule(t, tc.suite, sumTests)
-			o := options{dir: ".", parallel: 1, selections: [][]string{nil}, limit: time.Minute, incompleteLog: "incomplete"}
+			o := options{dir: ".", parallel: 1, selections: [][]string{nil}, limit: time.Minute}
 			if tc.change != nil {
 				tc.change(&o)
 			}
@@ -249,9 +236,6 @@ func TestRun_CountsKilledAndSurvivingMutants(t *testing.T) {
 			}
 			if !strings.HasSuffix(out.String(), tc.out) || !strings.Contains(detail.String(), tc.detail) || tc.detail == "" && detail.Len() > 0 {
 				t.Errorf("output %q, and for survivors %q; want %q and %q", out.String(), detail.String(), tc.out, tc.detail)
-			}
-			if _, err := os.Stat(o.incompleteLog); (err == nil) != tc.left {
-				t.Errorf("the run is marked as incomplete = %v, want %v", err == nil, tc.left)
 			}
 			if runs, _ := os.ReadFile("runs"); len(runs) != tc.testRuns {
 				t.Errorf("TestSum ran %d times, want %d", len(runs), tc.testRuns)

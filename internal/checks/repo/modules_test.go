@@ -20,7 +20,7 @@ import (
 func TestModulesInstallFromGit(t *testing.T) {
 	t.Chdir(root)
 	if testing.Short() {
-		t.Skip("compiling all modules and their dependencies takes minutes: make installs")
+		t.Skip("compiling all modules and their dependencies takes minutes: make upgrade")
 	}
 	environ := append(fromLocalGit(t),
 		"REDLOCK_NODES="+quorumtest.LockNodes(t, 1)[0].Addr(), "REDIS_ADDR="+quorumtest.RedisServer(t).Addr())
