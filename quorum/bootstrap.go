@@ -85,7 +85,7 @@ func (e *Engine) Bootstrap(ctx context.Context, forced bool) error {
 	}
 	var found []guardReport
 	for retries := 2; ; retries-- {
-		reports, answers, err := e.hello(ctx)
+		reports, answers, err := e.helloPatiently(ctx)
 		if err != nil {
 			return err
 		}
@@ -104,6 +104,22 @@ func (e *Engine) Bootstrap(ctx context.Context, forced bool) error {
 		return err
 	}
 	return openErr
+}
+
+// bootstrapPatience is how long Bootstrap waits for a slow node. It equals the default DialTimeout, because Bootstrap is often a
+// client's first call, and one guardTimeout is too short to connect on a busy machine or a distant network.
+const bootstrapPatience = 5 * time.Second
+
+// helloPatiently repeats hello while a node's request times out, for bootstrapPatience in all.
+func (e *Engine) helloPatiently(ctx context.Context) ([]guardReport, []Answer, error) {
+	timedOut := func(ans Answer) bool { return errors.Is(ans.Err, context.DeadlineExceeded) }
+	for range bootstrapPatience/guardTimeout - 1 {
+		found, answers, err := e.hello(ctx)
+		if err != nil || !slices.ContainsFunc(answers, timedOut) {
+			return found, answers, err
+		}
+	}
+	return e.hello(ctx)
 }
 
 // mayOpen returns why Bootstrap must not open the nodes, or nil.
@@ -156,7 +172,7 @@ func (e *Engine) openAll(found []guardReport) error {
 	if e.open(decisions, found) == quarantined {
 		return nil
 	}
-	found, answers, err := e.hello(context.Background())
+	found, answers, err := e.helloPatiently(context.Background())
 	if err != nil {
 		return err
 	}

@@ -31,7 +31,7 @@ func Forced() BootstrapOption {
 // data looks new, so Bootstrap would end its quarantine for all clients, and a held lock could get a second holder.
 //
 // Unless it is [Forced], Bootstrap refuses if a node that used to vote is in quarantine now, or if a node is new while
-// other nodes are open. It also fails unless all nodes reply within a second. With [GuardOff] it does nothing.
+// other nodes are open. It also fails unless all nodes reply within five seconds. With [GuardOff] it does nothing.
 //
 // Errors: joined [*NodeError] values for the nodes that prevented the bootstrap; [*ConfigError]; [ErrClosed]; the error of
 // ctx.

@@ -241,6 +241,16 @@ func TestBootstrap_RefusesNodesThatMayHaveLostLocksUnlessForced(t *testing.T) {
 			},
 			refuse: "mem-2: restarted, flushed or added",
 		},
+		"one node replies only after three seconds": {
+			fleet: func(t *testing.T) *fleet { return newUnopened(t, 3, 0) }, disrupt: func(f *fleet) {
+				f.nodes[2].Cut()
+				time.AfterFunc(3*time.Second, f.nodes[2].Restore)
+			},
+		},
+		"one node never replies": {
+			fleet: func(t *testing.T) *fleet { return newUnopened(t, 3, 0) }, disrupt: func(f *fleet) { f.nodes[2].Cut() },
+			refuse: "node mem-3: ",
+		},
 		"one node is down": {
 			fleet:   func(t *testing.T) *fleet { return newUnopened(t, 3, 0) },
 			disrupt: func(f *fleet) { f.nodes[2].Refuse(errors.New("down")) },

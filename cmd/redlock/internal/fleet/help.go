@@ -14,7 +14,7 @@ may have lost has expired. If you know that no client holds a lock, this command
 
 Without --force, it refuses nodes that were in use before. With --force, a lock that is still held can be
 granted to a second client.`,
-		Details: `No node is changed if one of them does not reply within a second (or --wait), is in use with a different number
+		Details: `No node is changed if one of them does not reply within 5 seconds (or --wait), is in use with a different number
 of nodes, was in use before, or is new while others are in use. --force overrides the last two conditions.
 Fencing tokens keep increasing, because they follow the nodes' clocks.
 
