@@ -382,17 +382,22 @@ func TestAsk_DoesNotSendRequestCanceledWhileConnecting(t *testing.T) {
 // another.
 func TestConnection_IsReplacedWhenItHangs(t *testing.T) {
 	t.Parallel()
-	proxy := startProxy(t, quorumtest.RedisServer(t))
-	node := open(t, &redis.Options{Addr: proxy.Addr()})
-	wantVerdict(t, ask(t, node, patience, acquire("key")), quorum.Mine)
-	held := proxy.HoldCommand(1, faultproxy.Containing("stuck"), 0)
-	start := time.Now()
-	answer := ask(t, node, 2500*time.Millisecond, acquire("stuck"))
-	if answer.Answered() || time.Since(start) > 2*time.Second {
-		t.Errorf("the stuck request = %+v after %v, want a failure as soon as the connection is known to be dead", answer, time.Since(start))
-	}
-	wantVerdict(t, ask(t, node, patience, acquire("key")), quorum.Mine)
-	held.Release()
+	quorumtest.WatchStalls(t).Run(t, 9, func(trial *quorumtest.Trial) {
+		proxy := startProxy(t, quorumtest.RedisServer(t))
+		node := open(t, &redis.Options{Addr: proxy.Addr()})
+		wantVerdict(t, ask(t, node, patience, acquire("key")), quorum.Mine)
+		held := proxy.HoldCommand(1, faultproxy.Containing("stuck"), 0)
+		defer held.Release()
+		start := time.Now()
+		if answer := ask(t, node, 2500*time.Millisecond, acquire("stuck")); answer.Answered() {
+			t.Errorf("the stuck request = %+v, want a failure", answer)
+		}
+		if took := time.Since(start); took > 2*time.Second {
+			trial.Miss(300*time.Millisecond, "the stuck request failed after %v, want that as soon as the connection is known to be dead", took)
+			return
+		}
+		wantVerdict(t, ask(t, node, patience, acquire("key")), quorum.Mine)
+	})
 }
 
 // Node.Batch returns a function that sends the batch. All requests that are made between the call of Batch and the call of

@@ -31,8 +31,7 @@ func TestAnnouncements_ResubscribeAfterFailure(t *testing.T) {
 		},
 		"the server hangs": func(t *testing.T, server *redisserver.Server, _ *redis.Client) {
 			testkit.Must(t, server.Pause())
-			hangs := time.NewTimer(2500 * time.Millisecond)
-			<-hangs.C
+			time.Sleep(7 * time.Second) // the node notices after two seconds, or later if the machine stalls
 			testkit.Must(t, server.Resume())
 		},
 	} {

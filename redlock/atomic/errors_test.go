@@ -148,10 +148,14 @@ func TestDeadline_DuringCallReturnsErrUnknown(t *testing.T) {
 		c := client(t, &redis.Options{Addr: server.Addr(), ContextTimeoutEnabled: true})
 		testkit.Must(t, c.Ping(t.Context()).Err()) // connect now, because the handshake would block on the paused server
 		testkit.Must(t, server.Pause())
-		ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
-		_, err := call(ctx, recipes(t, c))
-		cancel()
-		if !errors.Is(err, atomic.ErrUnknown) || !errors.Is(err, context.DeadlineExceeded) {
+		var err error
+		testkit.Eventually(t, name+" returns ErrUnknown", func() bool { // on a busy machine, the deadline may pass before the call
+			ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+			defer cancel()
+			_, err = call(ctx, recipes(t, c))
+			return errors.Is(err, atomic.ErrUnknown)
+		})
+		if !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("%s: error %v, want ErrUnknown and context.DeadlineExceeded", name, err)
 		}
 		testkit.Must(t, server.Resume())

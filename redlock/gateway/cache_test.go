@@ -121,13 +121,13 @@ func TestDataTimeout_BoundsCommandsWhenDataServerHangs(t *testing.T) {
 	f := newFleet(t)
 	f.data = silent.Addr().String()
 	c := f.gateway(gateway.WithDataTimeout(50 * time.Millisecond)).client()
-	start := time.Now()
 	for _, command := range []string{"CACHE.GET key", "CACHE.LOCK key 5000 10 BLOCK", "TASK.CONSUME group me stream 1 10", "XLEN stream"} {
+		start := time.Now()
 		if got := do(c, command); !strings.HasPrefix(got, "TIMEOUT ") && !strings.HasPrefix(got, "UNAVAILABLE ") && !strings.HasPrefix(got, "UNKNOWN ") {
 			t.Errorf("%s: got %q, want TIMEOUT, UNAVAILABLE or UNKNOWN", command, got)
 		}
-	}
-	if took := time.Since(start); took > 3*time.Second { // the read timeout of the data server's client
-		t.Errorf("the commands took %v, want them to stop at the data timeout", took)
+		if took := time.Since(start); took >= 3*time.Second { // the read timeout of the data server's client
+			t.Errorf("%s took %v, want it to stop at the data timeout", command, took)
+		}
 	}
 }

@@ -184,7 +184,7 @@ func TestDataCommands_RecognizeLocksOnACluster(t *testing.T) {
 	want(t, all, "LOCK.ACQUIRE job one 300000", "1")
 	want(t, all, "LOCK.ACQUIRE read one 300000 SHARED", "1")
 	for _, refused := range []step{{cleaner, "DEL {locks}:job", "NOPERM"}, {all, "DEL {locks}:read", "NOPERM"}, {all, "DEL {other}:job", "NOPERM"}} {
-		if got := do(refused.at, refused.command); !strings.HasPrefix(got, refused.want) {
+		if got := doWithRetry(refused.at, refused.command); !strings.HasPrefix(got, refused.want) {
 			t.Errorf("%s: got %s, want %s", refused.command, got, refused.want)
 		}
 	}

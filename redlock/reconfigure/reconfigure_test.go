@@ -111,12 +111,13 @@ func TestRun_NewNodeListGrantsLocksOnlyAfterOldLeasesEnd(t *testing.T) {
 					t.Errorf("guard state = %+v, want an open node that knows the new number of nodes", g)
 				}
 			}
-			_, err = old.TryAcquire(t.Context(), "job")
-			for try := 0; errors.Is(err, redlock.ErrNoQuorum) && try < 20; try++ { // on a busy machine, nodes may be too slow
-				_, err = old.TryAcquire(t.Context(), "job")
-			}
-			if len(tc.down) == 0 && !isConfig(err) {
-				t.Errorf("a client with the old list: %v, want a ConfigError", err)
+			if len(tc.down) == 0 {
+				// Until a removed node has replied, the nodes that both lists share can grant the lock. That is safe, because
+				// they are a majority of the new list too.
+				testkit.Eventually(t, "a client with the old list gets a ConfigError", func() bool {
+					_, err := old.TryAcquire(t.Context(), "job", redlock.WithoutRenewal())
+					return isConfig(err)
+				})
 			}
 			plan, err := reconfigure.Preview(t.Context(), settings(from, to))
 			if err != nil || !plan.Done {

@@ -197,12 +197,12 @@ func TestErrorLog_ReportsFailedClaimRenewal(t *testing.T) {
 	allow("+@all")
 	client := connect(t, &redis.Options{Addr: s.data.Addr(), Username: "loader", Password: "any"})
 	log, c := noticetest.Capture(t), cacheOn(t, client, s.locker())
-	load := newBlockedLoad(t, c, stampede.WithLockTTL(time.Second))
+	load := newBlockedLoad(t, c, stampede.WithLockTTL(4*time.Second))
 	allow("-pexpire")
-	testkit.Eventually(t, "the Cache has logged an error", func() bool { return log.String() != "" })
+	testkit.Eventually(t, "the Cache has logged the failed renewal", func() bool { return strings.Contains(log.String(), "op=renew") })
 	allow("+@all")
 	testkit.Must(t, load.end("v", nil).err)
-	if text := log.String(); !strings.Contains(text, "cannot record which process is loading") || !strings.Contains(text, "op=renew") {
+	if text := log.String(); !strings.Contains(text, "cannot record which process is loading") {
 		t.Errorf("the log is %q, want a line about the failed renewal and its effect", text)
 	}
 }

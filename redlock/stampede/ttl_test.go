@@ -109,7 +109,7 @@ func TestOptions_RoundDurationsDownToMilliseconds(t *testing.T) {
 	const bit = time.Microsecond
 	s := newTestEnv(t)
 	c := s.cache(stampede.WithTTL(time.Minute+bit), stampede.WithStale(time.Minute+bit), stampede.WithStaleIfError(time.Minute+bit),
-		stampede.WithLockTTL(time.Second+bit), stampede.WithLoadTimeout(time.Minute+bit), stampede.WithNegativeTTL(time.Minute+bit),
+		stampede.WithLockTTL(10*time.Second+bit), stampede.WithLoadTimeout(time.Minute+bit), stampede.WithNegativeTTL(time.Minute+bit),
 		stampede.WithErrorTTL(time.Minute+bit), stampede.WithPollFallback(time.Second+bit), stampede.WithJitter(0))
 	testkit.Must(t, load(t.Context(), c, "k", func(l *stampede.Load) { l.SetStale(-bit) }))
 	if left := s.client().PTTL(t.Context(), "rl:{k}:v").Val(); left > 2*time.Minute || left < time.Minute {

@@ -103,7 +103,7 @@ func exerciseQueue(t *testing.T, c redis.UniversalClient, queue string) {
 	testkit.Eventually(t, "the requeued task has run again", func() bool { return l.count("bad 0") == 2 })
 	stop()
 	for range 2 {
-		if err := <-ended; !errors.Is(err, context.Canceled) {
+		if err := receive(t, ended); !errors.Is(err, context.Canceled) {
 			t.Errorf("Lead or Run returned %v, want context.Canceled", err)
 		}
 	}

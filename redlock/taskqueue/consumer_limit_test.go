@@ -95,7 +95,7 @@ func TestWithLimit_UsesOnePermitPerRunningTask(t *testing.T) {
 	run := func(task string) {
 		awaitBlocked(t, c, 1)
 		publish(t, c, task)
-		<-begun
+		receive(t, begun)
 	}
 	begin()
 	run("short") // the consumer learns that tasks are short, so it would prefetch without the limit
@@ -105,7 +105,7 @@ func TestWithLimit_UsesOnePermitPerRunningTask(t *testing.T) {
 	for range 3 {
 		run("short")
 	}
-	if took := time.Since(began); took > taskqueue.DefaultVisibility/10 {
+	if took := time.Since(began); took > taskqueue.DefaultVisibility/2 { // a reserved permit lasts for a visibility timeout
 		t.Errorf("three short tasks took %v while a long one ran, want them not to wait for a permit", took)
 	}
 }

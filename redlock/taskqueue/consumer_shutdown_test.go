@@ -123,7 +123,7 @@ func TestShutdown_KeepsConsumerThatHasPendingEntries(t *testing.T) {
 		return err
 	}, taskqueue.WithName("me"), taskqueue.WithConcurrency(1), taskqueue.WithPrefetch(0), taskqueue.WithHooks(l.hooks()))
 	first := publish(t, c, "p")
-	<-begun
+	receive(t, begun)
 	publish(t, c, "q")
 	stop()
 	if s := stats(t, c); l.count("done "+first) != 1 || s.Groups[0].Pending != 1 || s.Groups[0].Consumers != 1 {
@@ -144,16 +144,16 @@ func TestShutdown_UnresponsiveServerDoesNotExtendGracePeriod(t *testing.T) {
 		ended <- context.Cause(ctx)
 		return nil
 	}, taskqueue.WithVisibility(10*time.Second), taskqueue.WithGrace(50*time.Millisecond)) // the grace period is shorter than a blocked read
-	<-begun
+	receive(t, begun)
 	testkit.Must(t, server.Pause())
 	stopped := make(chan struct{})
 	go func() {
 		defer close(stopped)
 		stop()
 	}()
-	err := <-ended
+	err := receive(t, ended)
 	testkit.Must(t, server.Resume())
-	<-stopped
+	receive(t, stopped)
 	if !errors.Is(err, taskqueue.ErrStopping) {
 		t.Errorf("the task ended with %v, want ErrStopping", err)
 	}

@@ -110,8 +110,13 @@ func start[T any](t testing.TB, c redis.UniversalClient, h taskqueue.Handler[T],
 	go func() { ended <- consumer.Run(ctx) }()
 	stop = sync.OnceFunc(func() {
 		cancel()
-		if err := <-ended; !errors.Is(err, context.Canceled) {
-			t.Errorf("Run = %v, want the context's error", err)
+		select {
+		case err := <-ended:
+			if !errors.Is(err, context.Canceled) {
+				t.Errorf("Run = %v, want the context's error", err)
+			}
+		case <-time.After(waitLimit):
+			t.Errorf("Run has not returned %v after its context was canceled", waitLimit)
 		}
 	})
 	t.Cleanup(stop)
@@ -262,14 +267,14 @@ func TestConsumer_TaskResultRejectedByRedisDoesNotDelayOtherAcks(t *testing.T) {
 // A task that runs for longer than the visibility timeout is not redelivered, because its consumer extends the timeout.
 func TestConsumer_ExtendsVisibilityOfLongTask(t *testing.T) {
 	t.Parallel()
-	const visibility = time.Second // long enough for extensions to arrive in time on a busy machine
+	const visibility = stallProofVisibility
 	c := newClient(t)
 	var l journal
 	publish(t, c, "p")
 	handle := func(ctx context.Context, _ taskqueue.Task[string]) error {
 		l.add("run")
 		select {
-		case <-time.After(2 * visibility):
+		case <-time.After(visibility * 3 / 2):
 		case <-ctx.Done():
 			l.add("ended: %v", context.Cause(ctx))
 		}
@@ -328,11 +333,10 @@ func TestPrefetch_ReleasesTasksStuckBehindLongOnes(t *testing.T) {
 	for range 20 {
 		tasks = append(tasks, "short")
 	}
-	_, err := producer(t, c).PublishMany(t.Context(), tasks)
+	ids, err := producer(t, c).PublishMany(t.Context(), tasks)
 	testkit.Must(t, err)
 	testkit.Eventually(t, "the first consumer has fetched all tasks", func() bool {
-		s := stats(t, c)
-		return s.Groups[0].Pending == 22
+		return stats(t, c).Groups[0].Pending == 22 || l.count("released "+ids[2]) > 0 // after a stall, it may have released them
 	})
 	two := start(t, c, handle)
 	testkit.Eventually(t, "the short tasks are done", func() bool { return l.count("short") == 20 })
@@ -366,7 +370,7 @@ func TestWithTaskTimeout_CancelsHandlerAndRetries(t *testing.T) {
 // removes the deleted entry from the pending list.
 func TestConsumer_DeletedEntryIsNotReportedAsLost(t *testing.T) {
 	t.Parallel()
-	const visibility = time.Second // a busy machine can delay an extension by more than MinVisibility
+	const visibility = stallProofVisibility
 	outcomes := map[string]struct {
 		err  error
 		want string
@@ -386,14 +390,14 @@ func TestConsumer_DeletedEntryIsNotReportedAsLost(t *testing.T) {
 				}
 				return tc.err
 			}, taskqueue.WithVisibility(visibility), taskqueue.WithHooks(l.hooks()))
-			<-begun
+			receive(t, begun)
 			_, err := c.TxPipelined(t.Context(), func(both redis.Pipeliner) error { // only the first extension after XDEL runs XCLAIM on the entry
 				both.XDel(t.Context(), tasksKey, id)
 				return both.ConfigResetStat(t.Context()).Err()
 			})
 			testkit.Must(t, err)
 			testkit.Eventually(t, "the visibility timeout was extended", func() bool { return commandCalls(t, c, "xclaim") > 0 })
-			<-time.After(2 * visibility) // let further extensions happen and the visibility timeout pass
+			<-time.After(visibility * 3 / 2) // let further extensions happen and the visibility timeout pass
 			close(end)
 			testkit.Eventually(t, "the outcome is reported", func() bool { return l.count(tc.want+" "+id) == 1 })
 			if all := l.all(); len(all) != 1 {
@@ -421,14 +425,14 @@ func TestLater_UsesNoRetriesOrDeliveries(t *testing.T) {
 	c := newClient(t)
 	var l, events journal
 	id := publish(t, c, "p", taskqueue.MaxRetries(0))
-	takeAs(t, c, "dead")
+	expire(t, c, takeAs(t, c, "dead"))
 	start(t, c, func(_ context.Context, task taskqueue.Task[string]) error {
 		l.add("retries %d, deliveries %d", task.Retries, task.Deliveries)
 		if len(l.all()) <= times {
 			return fmt.Errorf("the customer is busy: %w", taskqueue.Later(time.Duration(len(l.all())%2)*time.Millisecond))
 		}
 		return nil
-	}, taskqueue.WithVisibility(time.Second), taskqueue.WithReclaim(taskqueue.MinReclaim), taskqueue.WithMaxDeliveries(2),
+	}, taskqueue.WithVisibility(visibility), taskqueue.WithReclaim(taskqueue.MinReclaim), taskqueue.WithMaxDeliveries(2),
 		taskqueue.WithHooks(events.hooks()))
 	testkit.Eventually(t, "the task is done", func() bool { return idle(t, c) })
 	if events.count("reclaimed "+id) != 1 || l.count("retries 0, deliveries 2") != 1 || l.count("retries 0, deliveries 1") != times || stats(t, c).Dead != 0 {

@@ -134,9 +134,9 @@ func TestErrorLog_ReportsFailedExtensionAndAcknowledgement(t *testing.T) {
 				close(begun)
 				<-end
 				return nil
-			}, taskqueue.WithVisibility(3*time.Second))
+			}, taskqueue.WithVisibility(stallProofVisibility))
 			publish(t, c, "task")
-			<-begun
+			receive(t, begun)
 			allow(tc.denied)
 			if tc.returns {
 				close(end)
@@ -190,7 +190,7 @@ func TestPoisonedHook_IdentifiesRetriedTask(t *testing.T) {
 	last := takeAs(t, c, "dead")
 	testkit.Must(t, c.Do(t.Context(), "XCLAIM", tasksKey, taskqueue.DefaultGroup, "dead", 0, last.ID, "IDLE", 60_000, "RETRYCOUNT", 5, "JUSTID").Err())
 	start(t, c, doNothing, taskqueue.WithHooks(taskqueue.Hooks{Poisoned: func(e taskqueue.PoisonedEvent) { events <- e }}))
-	e := <-events
+	e := receive(t, events)
 	if _, dead, err := inspector(t, c).Find(t.Context(), e.Task); e.Task != id || e.Attempt.ID == id || len(dead) != 1 {
 		t.Errorf("the event is %+v, and Find returns %v, %v; want the dead letter of task %s", e, dead, err, id)
 	}

@@ -62,7 +62,7 @@ func TestGroups_ReplacementGetsTasksOfDestroyedGroup(t *testing.T) {
 		}
 		return context.DeadlineExceeded
 	}, taskqueue.WithGroup("old"), taskqueue.WithBackoff(time.Hour, time.Hour), taskqueue.WithGrace(0))
-	<-begun
+	receive(t, begun)
 	testkit.Eventually(t, "one task is dead-lettered and one waits for its retry", func() bool { s := stats(t, c); return s.Dead == 1 && s.Delayed == 1 })
 	stop()
 	testkit.Must(t, c.XGroupDestroy(t.Context(), tasksKey, "old").Err())
@@ -93,7 +93,7 @@ func TestGroups_NewGroupGetsPreviouslySkippedRetryAfterOldGroupIsDestroyed(t *te
 		}
 		return context.DeadlineExceeded
 	}, taskqueue.WithGroup("old"), taskqueue.WithGrace(0))
-	<-begun
+	receive(t, begun)
 	handle := l.ids
 	stopNew := start(t, c, handle, taskqueue.WithGroup("new"))
 	testkit.Eventually(t, "the new group has skipped the retry", func() bool { return hasRead(t, c, "new") })
@@ -121,7 +121,7 @@ func TestGroups_LaggingGroupSkipsRetriesOfDestroyedGroup(t *testing.T) {
 		close(done)
 		return nil
 	}, taskqueue.WithGroup("destroyed"))
-	<-done
+	receive(t, done)
 	stop()
 	testkit.Must(t, c.XGroupDestroy(t.Context(), tasksKey, "destroyed").Err())
 

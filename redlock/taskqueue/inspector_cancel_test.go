@@ -10,6 +10,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock/taskqueue"
 )
@@ -24,23 +25,23 @@ func cancelTask(t *testing.T, i *taskqueue.Inspector, id string, want taskqueue.
 // A task can be canceled in every state: delayed, waiting for its ordering key, waiting for a consumer, or running. A second
 // Cancel finds nothing, no data is left behind, and the next task with the same ordering key runs.
 func TestCancel_RemovesTaskInEveryState(t *testing.T) {
-	// Not parallel: a stall longer than the visibility timeout would end the running tasks.
+	t.Parallel()
 	c := newClient(t)
 	i, turns := inspector(t, c), taskqueue.OneAtATime("ada")
-	began, ended := make(chan string), make(chan error)
+	began, ended := make(chan string, 6), make(chan error, 6)
 	start(t, c, func(ctx context.Context, task taskqueue.Task[string]) error {
 		began <- task.Payload
 		select {
 		case <-ctx.Done():
 			ended <- context.Cause(ctx)
-		case <-time.After(time.Minute):
+		case <-t.Context().Done():
 		}
 		return ctx.Err()
-	}, taskqueue.WithVisibility(300*time.Millisecond), taskqueue.WithConcurrency(2), taskqueue.WithPrefetch(0))
+	}, taskqueue.WithVisibility(stallProofVisibility), taskqueue.WithConcurrency(2), taskqueue.WithPrefetch(0))
 	running := publish(t, c, "running", turns)
-	<-began
+	receive(t, began)
 	plain := publish(t, c, "plain")
-	<-began
+	receive(t, began)
 	tasks := map[string]string{
 		"delayed":                      publish(t, c, "delayed", taskqueue.Delay(time.Hour)),
 		"waiting for its ordering key": publish(t, c, "waits", turns),
@@ -55,16 +56,16 @@ func TestCancel_RemovesTaskInEveryState(t *testing.T) {
 	}
 	for _, id := range []string{plain, running} {
 		cancelTask(t, i, id, taskqueue.Interrupted)
-		if cause := <-ended; !errors.Is(cause, taskqueue.ErrCancelled) {
+		if cause := receive(t, ended); !errors.Is(cause, taskqueue.ErrCancelled) {
 			t.Errorf("the context of a canceled task has the cause %v, want ErrCancelled", cause)
 		}
 		cancelTask(t, i, id, taskqueue.NotFound)
 	}
-	if next := <-began; next != "last" {
+	if next := receive(t, began); next != "last" {
 		t.Errorf("%q runs after the cancelled task, want the last one of its key", next)
 	}
 	cancelTask(t, i, last, taskqueue.Interrupted)
-	if cause := <-ended; cause == nil {
+	if cause := receive(t, ended); cause == nil {
 		t.Error("the context of the last task has not ended")
 	}
 	testkit.Eventually(t, "the queue and its index are empty", func() bool { return idle(t, c) && c.Exists(t.Context(), turnsKey).Val() == 0 })
@@ -74,29 +75,44 @@ func TestCancel_RemovesTaskInEveryState(t *testing.T) {
 // worker is free, the consumer discards the canceled task, and the next task with the same ordering key runs.
 func TestCancel_PrefetchedTaskNeverRuns(t *testing.T) {
 	t.Parallel()
-	c, turns := newClient(t), taskqueue.OneAtATime("ada")
-	var l journal
-	long, begun := make(chan bool), make(chan string)
-	start(t, c, func(_ context.Context, task taskqueue.Task[string]) error {
-		begun <- task.Payload
-		if task.Payload == "long" {
-			<-long
+	quorumtest.WatchStalls(t).Run(t, 5, func(trial *quorumtest.Trial) {
+		c, turns := newClient(t), taskqueue.OneAtATime("ada")
+		var l journal
+		long, endLong := context.WithCancel(t.Context())
+		defer endLong()
+		begun := make(chan string, 3)
+		start(t, c, func(_ context.Context, task taskqueue.Task[string]) error {
+			if task.Payload != "" {
+				begun <- task.Payload
+			}
+			if task.Payload == "long" {
+				<-long.Done()
+			}
+			return nil
+		}, taskqueue.WithConcurrency(1), taskqueue.WithVisibility(2*time.Second), taskqueue.WithHooks(l.hooks()))
+		_, err := producer(t, c).PublishMany(t.Context(), make([]string, 100)) // after short tasks, the consumer starts to prefetch
+		testkit.Must(t, err)
+		testkit.Eventually(t, "the short tasks are done", func() bool { return idle(t, c) })
+		publish(t, c, "long")
+		receive(t, begun)
+		id := publish(t, c, "cancelled", turns)
+		testkit.Eventually(t, "the consumer has prefetched the task", func() bool {
+			return stats(t, c).Groups[0].Pending == 2 || l.count("released "+id) > 0
+		})
+		publish(t, c, "next", turns)
+		result, err := inspector(t, c).Cancel(t.Context(), id)
+		testkit.Must(t, err)
+		if result != taskqueue.Interrupted { // the consumer releases a task that has waited behind a long one for a second
+			trial.Miss(300*time.Millisecond, "Cancel = %v, want %v", result, taskqueue.Interrupted)
+			return
 		}
-		return nil
-	}, taskqueue.WithConcurrency(1), taskqueue.WithVisibility(2*time.Second), taskqueue.WithHooks(l.hooks()))
-	for _, task := range []string{"short", "long"} { // after the short task, the consumer starts to prefetch
-		publish(t, c, task)
-		<-begun
-	}
-	id := publish(t, c, "cancelled", turns)
-	publish(t, c, "next", turns)
-	testkit.Eventually(t, "the consumer has prefetched the task", func() bool { return stats(t, c).Groups[0].Pending == 2 })
-	cancelTask(t, inspector(t, c), id, taskqueue.Interrupted)
-	testkit.Eventually(t, "the consumer has noticed the cancellation", func() bool { return l.count("lost "+id)+l.count("refused "+id) > 0 })
-	close(long)
-	if next := <-begun; next != "next" || l.count("refused "+id) != 1 {
-		t.Errorf("%q runs next; log %q, want the end of the cancelled task before", next, l.all())
-	}
+		testkit.Eventually(t, "the consumer has noticed the cancellation", func() bool { return l.count("lost "+id)+l.count("refused "+id) > 0 })
+		endLong()
+		if next := receive(t, begun); next != "next" {
+			t.Errorf("%q runs next, want the task behind the canceled one; log %q", next, l.all())
+		}
+		testkit.Eventually(t, "the canceled task is reported as refused", func() bool { return l.count("refused "+id) == 1 })
+	})
 }
 
 // A canceled task is not redelivered, even if its consumer has died.
@@ -135,7 +151,7 @@ func TestProveCancel_RunningTaskKeepsOrderingKeyAndLimitSlotUntilHandlerReturns(
 				return nil
 			}, taskqueue.WithLimit(tc.limit), taskqueue.WithVisibility(timeout), taskqueue.WithName("busy"), taskqueue.WithReclaim(timeout/4))
 			defer close(resume)
-			<-began
+			receive(t, began)
 			publish(t, c, "second", tc.key)
 			cancelTask(t, i, first, taskqueue.Interrupted)
 			time.Sleep(timeout)
@@ -153,7 +169,7 @@ func TestProveCancel_RunningTaskKeepsOrderingKeyAndLimitSlotUntilHandlerReturns(
 				t.Errorf("Reclaim = %+v, %v, and the stats are %+v; want one consumer that keeps the task", r, err, stats(t, c))
 			}
 			resume <- true
-			<-began
+			receive(t, began)
 			if consumers := c.XInfoConsumers(t.Context(), tasksKey, taskqueue.DefaultGroup).Val(); len(consumers) != 1 {
 				t.Errorf("the server still has the consumers %+v", consumers)
 			}

@@ -102,7 +102,7 @@ func TestTask_PublishedIsServerTimeInMilliseconds(t *testing.T) {
 	})
 	for n, option := range []taskqueue.PublishOption{nil, taskqueue.OneAtATime("ada"), taskqueue.Delay(20 * time.Millisecond), taskqueue.Unique("k")} {
 		from, to := timed(t, c, func() { publish(t, c, "task", option) })
-		if got := <-published; got.Before(from) || got.After(to) {
+		if got := receive(t, published); got.Before(from) || got.After(to) {
 			t.Errorf("option %d: Published is %v, want from %v to %v", n, got, from, to)
 		}
 	}

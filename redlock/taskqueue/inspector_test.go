@@ -89,7 +89,7 @@ func TestInspector_FindsAndListsTasksInEveryState(t *testing.T) {
 		"dead": publish(t, c, "dead"), "fails": publish(t, c, "fails"), "later": publish(t, c, "later", taskqueue.Delay(time.Hour)),
 	}
 	ids["runs"] = publish(t, c, "runs")
-	worker := <-begun
+	worker := receive(t, begun)
 	ids["waits"] = publish(t, c, "waits")
 	testkit.Eventually(t, "one task is dead-lettered and two are delayed", func() bool { s := stats(t, c); return s.Dead == 1 && s.Delayed == 2 && s.Entries == 2 })
 

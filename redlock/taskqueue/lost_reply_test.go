@@ -120,7 +120,7 @@ func TestSettle_LateOutcomeIsRefusedIfAnotherWorkerFinished(t *testing.T) {
 				close(began)
 				return outcome
 			}, taskqueue.WithVisibility(taskqueue.MinVisibility), taskqueue.WithHooks(l.hooks()))
-			<-began
+			receive(t, began)
 			other := newQueue(t, c)
 			testkit.Eventually(t, "another worker has reclaimed and finished the task", func() bool {
 				got, err := other.Reclaim(t.Context(), taskqueue.ReclaimArgs{
@@ -262,8 +262,8 @@ func TestConsumer_CancelsHandlersWhenServerIsUnreachable(t *testing.T) {
 		<-ctx.Done()
 		l.add("%v", context.Cause(ctx))
 		return ctx.Err()
-	}, taskqueue.WithVisibility(taskqueue.MinVisibility))
-	<-began
+	}, taskqueue.WithVisibility(stallProofVisibility))
+	receive(t, began)
 	proxy.Hold(faultproxy.Both)
 	testkit.Eventually(t, "the handler's context is canceled", func() bool { return l.count(taskqueue.ErrAttemptLost.Error()) == 1 })
 	proxy.Release(faultproxy.Both)

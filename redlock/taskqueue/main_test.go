@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"strconv"
 	"testing"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/logging"
@@ -27,6 +28,25 @@ func TestMain(m *testing.M) {
 		os.Exit(0)
 	}
 	os.Exit(quorumtest.LeakFree(quorumtest.WithExampleServers(m)))
+}
+
+const (
+	// waitLimit bounds a wait for an event. Only a failing test waits that long.
+	waitLimit = 30 * time.Second
+
+	// stallProofVisibility is for tests that wait for extensions. A running task survives a stall of two thirds of this time.
+	stallProofVisibility = 4 * time.Second
+)
+
+// receive returns the next value from a channel, and fails the test if none arrives within waitLimit.
+func receive[T any](t testing.TB, from <-chan T) (value T) {
+	t.Helper()
+	select {
+	case value = <-from:
+	case <-time.After(waitLimit):
+		t.Fatalf("nothing was received within %v", waitLimit)
+	}
+	return value
 }
 
 func client(t testing.TB, opts *redis.Options) *redis.Client {

@@ -228,7 +228,8 @@ func TestCron_CatchesUpOnlyIfScheduleIsUnchanged(t *testing.T) {
 			testkit.Eventually(t, "the schedule has added a task", func() bool { return stats(t, c).Entries > 0 })
 			_ = stop()
 			testkit.Must(t, c.Del(t.Context(), tasksKey).Err())
-			testkit.Must(t, c.HSet(t.Context(), cronKey, "report", time.Now().Add(-outage).UnixMilli()).Err())
+			lastTick := time.Now().Add(-outage).UnixMilli()
+			testkit.Must(t, c.HSet(t.Context(), cronKey, "report", lastTick).Err())
 			if tc.change != nil {
 				tc.change(t, c)
 			}
@@ -251,7 +252,11 @@ func TestCron_CatchesUpOnlyIfScheduleIsUnchanged(t *testing.T) {
 				return current > 0
 			})
 			_ = stop()
-			if spread := tc.late / 10; late > tc.late+spread || late < tc.late-1-spread { // allow 10% for a busy machine
+			most := tc.late
+			if tc.late == many { // a busy machine prolongs the outage
+				most = int((began-lastTick)/every.Milliseconds()) + 1
+			}
+			if late > most || late < tc.late-1 {
 				t.Errorf("%d late runs, want %d", late, tc.late)
 			}
 			if changed := strings.Contains(lines.String(), "report of queue mail has changed"); changed != (name == "another schedule") {
@@ -452,7 +457,7 @@ func TestMaintainer_ReportsStaleTokenToErrorHook(t *testing.T) {
 	testkit.Eventually(t, "the first leader has started", func() bool { return stats(t, c).Token == 8 })
 	reported := make(chan error, 1)
 	lead(t, c, 7, taskqueue.WithMaintainerError(func(err error) { reported <- err }))
-	if err := <-reported; !errors.Is(err, taskqueue.ErrStale) {
+	if err := receive(t, reported); !errors.Is(err, taskqueue.ErrStale) {
 		t.Errorf("the hook got %v, want ErrStale", err)
 	}
 }

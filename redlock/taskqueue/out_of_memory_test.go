@@ -63,7 +63,7 @@ func TestOutOfMemory_MaintainerStillTrims(t *testing.T) {
 		p.Set(ctx, deadKey, "no stream", 0)
 		p.ZAdd(ctx, delayedKey, redis.Z{Score: 1, Member: "a broken task, which should become a dead letter"})
 	})
-	if err := <-refused; !strings.Contains(err.Error(), "WRONGTYPE") {
+	if err := receive(t, refused); !strings.Contains(err.Error(), "WRONGTYPE") {
 		t.Errorf("the Maintainer reported %v, want WRONGTYPE", err)
 	}
 	read()
@@ -88,7 +88,7 @@ func TestOutOfMemory_RejectedCronTickIsRetried(t *testing.T) {
 	t.Parallel()
 	c, refused := fullBeforeTick(t, 300*time.Millisecond)
 	for range 5 { // wait for five failed attempts of the Maintainer
-		<-refused
+		receive(t, refused)
 	}
 	testkit.Must(t, c.ConfigSet(t.Context(), "maxmemory", "0").Err())
 	testkit.Eventually(t, "the scheduled task is added", func() bool { return c.XLen(t.Context(), tasksKey).Val() == 1 })

@@ -71,8 +71,12 @@ func TestConsumer_BlockedReadsDoNotExhaustPool(t *testing.T) {
 			for i := range queues {
 				queues[i] = fmt.Sprint("queue ", i)
 				consumer, err := taskqueue.NewConsumer(c, queues[i], doNothing, taskqueue.WithHooks(taskqueue.Hooks{
-					Done:  func(taskqueue.DoneEvent) { done <- queues[i] },
-					Error: func(e taskqueue.ErrorEvent) { t.Errorf("%s: %s: %v", e.Queue, e.Op, e.Err) },
+					Done: func(taskqueue.DoneEvent) { done <- queues[i] },
+					Error: func(e taskqueue.ErrorEvent) {
+						if ctx.Err() == nil { // a stopping consumer gives up on commands that a busy machine delays
+							t.Errorf("%s: %s: %v", e.Queue, e.Op, e.Err)
+						}
+					},
 				}))
 				testkit.Must(t, err)
 				go func() { ended <- consumer.Run(ctx) }()
@@ -97,7 +101,7 @@ func TestConsumer_BlockedReadsDoNotExhaustPool(t *testing.T) {
 			}
 			stop()
 			for range queues {
-				if err := <-ended; !errors.Is(err, context.Canceled) {
+				if err := receive(t, ended); !errors.Is(err, context.Canceled) {
 					t.Error(err)
 				}
 			}

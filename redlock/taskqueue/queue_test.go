@@ -89,7 +89,7 @@ func TestConsume_BlocksUntilTaskOrTimeout(t *testing.T) {
 	}()
 	_, err := q.Publish(t.Context(), "tasks", "p")
 	testkit.Must(t, err)
-	if entries := <-got; len(entries) != 1 || entries[0].Payload() != "p" {
+	if entries := receive(t, got); len(entries) != 1 || entries[0].Payload() != "p" {
 		t.Errorf("Consume = %v, want the task that was published meanwhile", entries)
 	}
 }
@@ -108,7 +108,7 @@ func TestConsume_CancellationUnblocksReadOnServer(t *testing.T) {
 	}()
 	awaitBlocked(t, c, 1)
 	leave()
-	if err := <-left; !errors.Is(err, context.Canceled) {
+	if err := receive(t, left); !errors.Is(err, context.Canceled) {
 		t.Errorf("Consume() = %v, want context.Canceled", err)
 	}
 	if !strings.Contains(c.Info(t.Context(), "commandstats").Val(), "client|unblock") {

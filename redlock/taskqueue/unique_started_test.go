@@ -50,11 +50,11 @@ func TestUniqueUntilStarted_PublishesDuringRunCauseOneMoreRun(t *testing.T) {
 		}
 		return nil
 	}, taskqueue.WithConcurrency(1), taskqueue.WithPrefetch(0))
-	<-began
+	receive(t, began)
 	second := wantAdded(t, c)
 	wantSkipped(t, c, second)
 	resume <- true
-	if id := <-began; id != second {
+	if id := receive(t, began); id != second {
 		t.Errorf("the second run is of task %s, want %s", id, second)
 	}
 	resume <- true
