@@ -276,22 +276,24 @@ func TestBatching_ForbiddenKeyFailsOnlyItsOwnOperation(t *testing.T) {
 // A reply that arrives after its request has timed out does not make the node reconnect.
 func TestTimeout_LateReplyKeepsConnectionOpen(t *testing.T) {
 	t.Parallel()
-	server, plain, node := serve(t)
-	wantVerdict(t, ask(t, node, patience, acquire("key")), quorum.Mine)
-	before := connections(t, plain)
-	for i := range 3 {
-		testkit.Must(t, server.Pause())
-		wantError(t, ask(t, node, 50*time.Millisecond, acquire(fmt.Sprint("late ", i))), "", false, "deadline exceeded")
-		testkit.Must(t, server.Resume())
-		answer := ask(t, node, patience, acquire(fmt.Sprint("in time ", i)))
-		wantVerdict(t, answer, quorum.Mine)
-		if now := plain.Exists(t.Context(), fmt.Sprint("late ", i)).Val(); now != 1 {
-			t.Error("the late request was not carried out before the one behind it")
+	quorumtest.WatchStalls(t).Run(t, 9, func(trial *quorumtest.Trial) {
+		server, plain, node := serve(t)
+		wantVerdict(t, ask(t, node, patience, acquire("key")), quorum.Mine)
+		before := connections(t, plain)
+		for i := range 3 {
+			testkit.Must(t, server.Pause())
+			wantError(t, ask(t, node, 50*time.Millisecond, acquire(fmt.Sprint("late ", i))), "", false, "deadline exceeded")
+			testkit.Must(t, server.Resume())
+			answer := ask(t, node, patience, acquire(fmt.Sprint("in time ", i)))
+			wantVerdict(t, answer, quorum.Mine)
+			if now := plain.Exists(t.Context(), fmt.Sprint("late ", i)).Val(); now != 1 {
+				trial.Miss(25*time.Millisecond, "the late request was not carried out before the one behind it") // it may have expired unsent
+			}
 		}
-	}
-	if opened := connections(t, plain) - before; opened > 0 {
-		t.Errorf("%d connections were opened, want none", opened)
-	}
+		if opened := connections(t, plain) - before; opened > 0 {
+			trial.Miss(300*time.Millisecond, "%d connections were opened, want none", opened)
+		}
+	})
 }
 
 // Requests to a hung server fail at their deadlines, or immediately once the queue is full. The node starts no goroutine

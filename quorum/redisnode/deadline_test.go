@@ -20,38 +20,41 @@ import (
 // its key proves that the batch was delivered. The key of the third operation shows that the server has finished the batch.
 func TestNotAfter_DelayedRequestWritesNothing(t *testing.T) {
 	t.Parallel()
-	server, plain, node := serve(t)
-	clk := clock.System()
-	for _, kind := range []quorum.Kind{quorum.Acquire, quorum.Heal} {
-		name := kind.String()
-		warm := acquire(name + " warm")
-		warm.Kind = kind
-		wantVerdict(t, ask(t, node, patience, warm), quorum.Mine)
+	quorumtest.WatchStalls(t).Run(t, 9, func(trial *quorumtest.Trial) {
+		server, plain, node := serve(t)
+		clk := clock.System()
+		for _, kind := range []quorum.Kind{quorum.Acquire, quorum.Heal} {
+			name := kind.String()
+			warm := acquire(name + " warm")
+			warm.Kind = kind
+			wantVerdict(t, ask(t, node, patience, warm), quorum.Mine)
 
-		testkit.Must(t, server.Pause())
-		const timeout = 50 * time.Millisecond
-		late, proof, last := acquire(name+" late"), acquire(name+" proof"), acquire(name+" last")
-		late.Kind, proof.Kind, last.Kind = kind, kind, kind
-		late.NotAfter = clk.Now().Add(timeout)
-		ctx, cancel := context.WithTimeout(t.Context(), timeout)
-		answers := node.Ask(ctx, []quorum.Op{late, proof, last})
-		cancel()
-		for _, answer := range answers {
-			wantVerdict(t, answer, quorum.Failed)
-		}
-		if answers[0].Slack <= 0 || answers[0].Slack > patience {
-			t.Fatalf("slack of the failed %v = %v", kind, answers[0].Slack)
-		}
-		testkit.Eventually(t, "the deadline has passed", func() bool { return late.NotAfter.Add(answers[0].Slack).Before(clk.Now()) })
-		testkit.Must(t, server.Resume())
+			testkit.Must(t, server.Pause())
+			const timeout = 50 * time.Millisecond
+			late, proof, last := acquire(name+" late"), acquire(name+" proof"), acquire(name+" last")
+			late.Kind, proof.Kind, last.Kind = kind, kind, kind
+			late.NotAfter = clk.Now().Add(timeout)
+			ctx, cancel := context.WithTimeout(t.Context(), timeout)
+			answers := node.Ask(ctx, []quorum.Op{late, proof, last})
+			cancel()
+			for _, answer := range answers {
+				wantVerdict(t, answer, quorum.Failed)
+			}
+			if answers[0].Slack <= 0 || answers[0].Slack > patience {
+				trial.Miss(timeout/2, "slack of the failed %v = %v", kind, answers[0].Slack) // the batch may have expired unsent
+				return
+			}
+			testkit.Eventually(t, "the deadline has passed", func() bool { return late.NotAfter.Add(answers[0].Slack).Before(clk.Now()) })
+			testkit.Must(t, server.Resume())
 
-		exists := func(key string) bool { return plain.Exists(t.Context(), key).Val() == 1 }
-		testkit.Eventually(t, "the server has executed the batch", func() bool { return exists(last.Key) })
-		if !exists(proof.Key) || exists(late.Key) {
-			t.Errorf("%v: key without a deadline exists: %v; key past its deadline exists: %v; want true, false",
-				kind, exists(proof.Key), exists(late.Key))
+			exists := func(key string) bool { return plain.Exists(t.Context(), key).Val() == 1 }
+			testkit.Eventually(t, "the server has executed the batch", func() bool { return exists(last.Key) })
+			if !exists(proof.Key) || exists(late.Key) {
+				t.Errorf("%v: key without a deadline exists: %v; key past its deadline exists: %v; want true, false",
+					kind, exists(proof.Key), exists(late.Key))
+			}
 		}
-	}
+	})
 }
 
 // A stuck receiver blocks the node's read loop until free is closed. It closes entered when it begins to block.

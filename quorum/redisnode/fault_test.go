@@ -34,7 +34,7 @@ func ask(t testing.TB, node *redisnode.Node, timeout time.Duration, op quorum.Op
 	defer cancel()
 	start := time.Now()
 	answer := node.Ask(ctx, []quorum.Op{op})[0]
-	if took := time.Since(start); took > timeout+time.Second {
+	if took := time.Since(start); took > timeout+patience/2 {
 		t.Errorf("an ask with deadline %v took %v", timeout, took)
 	}
 	return answer

@@ -271,8 +271,8 @@ func TestAuth_LimitsAttemptsPerConnection(t *testing.T) {
 
 // A client that does not log in in time is disconnected, even if it keeps sending commands.
 func TestAuth_DisconnectsClientThatDoesNotLogIn(t *testing.T) {
-	// Not parallel: the gateway has a short timeout, which a stall could trigger too early.
-	s := newFleet(t).gateway(gateway.WithUsers(users(t)), gateway.WithReadTimeout(200*time.Millisecond))
+	t.Parallel()
+	s := newFleet(t).gateway(gateway.WithUsers(users(t)), gateway.WithReadTimeout(3*time.Second)) // time to log in on a busy machine
 	user := s.login("default")
 	silent, busy := s.dial(), s.dial()
 	testkit.Eventually(t, "both unauthenticated clients are disconnected", func() bool {

@@ -18,7 +18,7 @@ func TestCommands_ReturnExpectedReplyForEveryValidSyntax(t *testing.T) {
 		{"lock.acquire job two 10", "0"},
 		{"LOCK.ACQUIRE job two 600000 wait 1 token", "[0 <nil>]"},
 		{"LOCK.ACQUIRE job two 1000 RENEW WAIT 0", "0"},
-		{"LOCK.EXTEND job one 1000", "1"},
+		{"LOCK.EXTEND job one 20000", "1"},
 		{"LOCK.TOKEN job two", "nil"},
 		{"LOCK.RELEASE job one", "1"},
 		{"CACHE.LOCK user:1 5000 10000", "LOAD"},

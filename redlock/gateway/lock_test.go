@@ -57,7 +57,7 @@ func TestLockAcquire_RepeatedByOwnerResetsTTLAndIncreasesToken(t *testing.T) {
 		}
 		return reply[1].(int64)
 	}
-	first := token(a.client(), "LOCK.ACQUIRE job one 2000")
+	first := token(a.client(), "LOCK.ACQUIRE job one 30000")
 	second := token(a.client(), "LOCK.ACQUIRE job one 60000")
 	third := token(b.client(), "LOCK.ACQUIRE job one 60000")
 	if first >= second || second >= third {

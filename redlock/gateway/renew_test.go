@@ -88,7 +88,7 @@ func TestRenew_HoldersOwnCommandsKeepConnectionOpen(t *testing.T) {
 	tests := map[string][][2]string{ // commands of the holder and their replies
 		"it releases its lock": {{"LOCK.RELEASE job one", ":1"}},
 		"it releases its lock, and acquires it again": {
-			{"LOCK.RELEASE job one", ":1"}, {"LOCK.ACQUIRE job one 2000 RENEW", ":1"}, {"LOCK.RELEASE job one", ":1"},
+			{"LOCK.RELEASE job one", ":1"}, {"LOCK.ACQUIRE job one 30000 RENEW", ":1"}, {"LOCK.RELEASE job one", ":1"},
 		},
 		"it acquires its lock again":         {{"LOCK.ACQUIRE job one 60000 RENEW", ":1"}},
 		"it extends its lock":                {{"LOCK.EXTEND job one 60000", ":1"}},
