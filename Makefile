@@ -213,11 +213,11 @@ chaos-examples: ## generate: the two sample reports in chaos/examples
 	$(CHAOS) --scenario broken --for 20s --out chaos/examples/broken
 
 # The packages with benchmarks that compare two configurations of this project.
-RATIOS := ./benchmarks ./redlock/taskqueue
+RATIOS := ./benchmarks ./redlock/taskqueue ./cmd/redlock/internal/e2e
 
 .PHONY: bench
 bench: ## first: compare with other libraries; PLAN=quick is shorter, and tiny only checks that it runs
-	$(ENSURE) redis
+	$(ENSURE) redis $(if $(filter quick tiny,$(PLAN)),,clients)
 	@echo "Compiling the benchmarks and the other libraries. The first time, that takes several minutes."
 	cd benchmarks/peers && go run ./bench -plan $(PLAN) -out ../results
 	$(if $(filter quick tiny,$(PLAN)),,go test -p 1 -run '^$$' -bench '^BenchmarkRatio' -benchtime 1x $(TIMEOUT) $(RATIOS) | tee benchmarks/results/ratios.txt)

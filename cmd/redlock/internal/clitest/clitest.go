@@ -42,7 +42,7 @@ func Await(t *testing.T, what string, holds func() bool) {
 }
 
 // WriteFile writes a file that is removed after the test.
-func WriteFile(t *testing.T, name, text string) string {
+func WriteFile(t testing.TB, name, text string) string {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), name)
 	testkit.Must(t, os.WriteFile(file, []byte(text), 0o600))

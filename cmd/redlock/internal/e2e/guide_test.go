@@ -28,13 +28,13 @@ type gatewayProcess struct {
 }
 
 // startGateway starts a gateway, and returns once it is ready.
-func startGateway(t *testing.T, environ []string, args ...string) *gatewayProcess {
+func startGateway(t testing.TB, environ []string, args ...string) *gatewayProcess {
 	t.Helper()
 	return serveBy(t, nil, environ, args...)
 }
 
 // serveBy starts a gateway through the wrapper command in starter, such as nohup.
-func serveBy(t *testing.T, starter, environ []string, args ...string) *gatewayProcess {
+func serveBy(t testing.TB, starter, environ []string, args ...string) *gatewayProcess {
 	t.Helper()
 	p := startBy(t, starter, environ, append([]string{"serve", "--json", "--listen", "127.0.0.1:0", "--log-level", "error"}, args...)...)
 	g := &gatewayProcess{process: p}
@@ -47,7 +47,7 @@ func serveBy(t *testing.T, starter, environ []string, args ...string) *gatewayPr
 }
 
 // stop sends SIGTERM to the gateway, and checks that it exits cleanly.
-func (g *gatewayProcess) stop(t *testing.T) {
+func (g *gatewayProcess) stop(t testing.TB) {
 	t.Helper()
 	if g.cmd.ProcessState != nil {
 		return

@@ -27,7 +27,7 @@ import (
 
 // A process is a running redlock process.
 type process struct {
-	*testing.T
+	testing.TB
 	cmd    *exec.Cmd
 	stdin  io.WriteCloser
 	stdout *bufio.Reader
@@ -43,7 +43,7 @@ func start(t *testing.T, environ []string, args ...string) *process {
 
 // startBy starts redlock through the wrapper command starter. The path of redlock and args are appended to the wrapper's
 // arguments.
-func startBy(t *testing.T, starter, environ []string, args ...string) *process {
+func startBy(t testing.TB, starter, environ []string, args ...string) *process {
 	t.Helper()
 	line := slices.Concat(starter, []string{commandPath()}, args)
 	cmd := exec.Command(line[0], line[1:]...)
@@ -51,7 +51,7 @@ func startBy(t *testing.T, starter, environ []string, args ...string) *process {
 	cmd.Env = append(cmd.Env, environ...)
 	// redlock run behaves differently at a terminal, so detach it from the terminal of the developer who runs the tests.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: slices.Index(args, "run") == 0}
-	p := &process{T: t, cmd: cmd}
+	p := &process{TB: t, cmd: cmd}
 	p.stdin = must(cmd.StdinPipe())
 	output := must(cmd.StdoutPipe())
 	p.stdout, p.reads = bufio.NewReader(output), output

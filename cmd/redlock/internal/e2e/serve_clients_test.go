@@ -15,7 +15,7 @@ import (
 )
 
 // python returns the path of a Python with redis-py, or skips the test.
-func python(t *testing.T) string {
+func python(t testing.TB) string {
 	t.Helper()
 	for _, binary := range []string{"/usr/bin/python3", "python3"} {
 		if exec.CommandContext(t.Context(), binary, "-c", "import redis").Run() == nil {

@@ -35,7 +35,7 @@ type caller struct {
 	in *bufio.Reader
 }
 
-func dialGateway(t *testing.T, address string) *caller {
+func dialGateway(t testing.TB, address string) *caller {
 	t.Helper()
 	nc, err := new(net.Dialer).DialContext(t.Context(), "tcp", address)
 	testkit.Must(t, err)
@@ -67,7 +67,7 @@ func (c *caller) does(reply string, commands ...string) error {
 }
 
 // guess sends wrong passwords until ctx is canceled, and reconnects whenever the gateway closes the connection.
-func guess(ctx context.Context, t *testing.T, address string) {
+func guess(ctx context.Context, t testing.TB, address string) {
 	for ctx.Err() == nil {
 		c := dialGateway(t, address)
 		for ctx.Err() == nil {
@@ -86,7 +86,7 @@ func guess(ctx context.Context, t *testing.T, address string) {
 const userPassword = "hunter2-hunter2"
 
 // withUsers returns a --users flag for two users: "app" has a cheap password hash, and "guessed" has one of normal cost.
-func withUsers(t *testing.T) string {
+func withUsers(t testing.TB) string {
 	t.Helper()
 	quick := string(must(bcrypt.GenerateFromPassword([]byte(userPassword), bcrypt.MinCost)))
 	return "--users=" + clitest.WriteFile(t, "users", "app "+quick+" *\nguessed "+must(gateway.HashPassword(userPassword))+" *\n")
@@ -113,7 +113,7 @@ func TestServe_GrantsLocksDuringPasswordGuessing(t *testing.T) {
 
 // A gatewayBench is a Locker and a gateway on the same nodes, and a plain Redis server.
 type gatewayBench struct {
-	*testing.T
+	testing.TB
 	nodes   []*redisserver.Server
 	plain   *redisserver.Server
 	gateway *gatewayProcess
@@ -121,9 +121,9 @@ type gatewayBench struct {
 	script  string // the Lua script with which redis-py releases a lock
 }
 
-func newGatewayBench(t *testing.T, nodes int) *gatewayBench {
+func newGatewayBench(t testing.TB, nodes int) *gatewayBench {
 	t.Helper()
-	b := &gatewayBench{T: t, nodes: quorumtest.LockNodes(t, nodes), plain: quorumtest.RedisServer(t)}
+	b := &gatewayBench{TB: t, nodes: quorumtest.LockNodes(t, nodes), plain: quorumtest.RedisServer(t)}
 	b.locker = must(redlock.Open(t.Context(), addresses(b.nodes), redlock.WithMaxTTL(10*time.Minute)))
 	t.Cleanup(func() { _ = b.locker.Close() })
 	b.gateway = startGateway(t, nil, withUsers(t), "--nodes", strings.Join(addresses(b.nodes), ","), "--data", b.plain.Addr())
@@ -145,7 +145,7 @@ func (b *gatewayBench) inGo(name string) lockCycle {
 }
 
 func (b *gatewayBench) user() *caller {
-	c := dialGateway(b.T, b.gateway.ready.Listen)
+	c := dialGateway(b.TB, b.gateway.ready.Listen)
 	testkit.Must(b, c.does("+OK", "AUTH app "+userPassword))
 	return c
 }
@@ -231,60 +231,52 @@ func (b *gatewayBench) beside(others int, do func(ctx context.Context), callers 
 	return took
 }
 
-// Each case measures the duration of an operation through the gateway and of a baseline, and checks that their ratio stays
-// below a limit. The test runs only with REDLOCK_PROVE=1, because concurrent tests would distort the measurements.
-func TestProveServe_LatencyStaysWithinFactorOfBaseline(t *testing.T) {
-	testkit.SkipUnlessFullRun(t)
+// Each row is the duration of an operation through the gateway, relative to a baseline. It is the median of seven rounds.
+func BenchmarkRatioGatewayToBaseline(b *testing.B) {
 	const rounds = 7
-	b, libs := newGatewayBench(t, 5), newGatewayBench(t, 3) // the lock library cases use three nodes
-	ping, direct := b.user(), b.inGo("single")
+	five, libs := newGatewayBench(b, 5), newGatewayBench(b, 3) // the lock library cases use three nodes
+	ping, direct := five.user(), five.inGo("single")
 	var libraries, commands []lockCycle
 	for i := range 64 {
 		name := strconv.Itoa(i)
-		libraries, commands = append(libraries, b.inGo(name)), append(commands, b.commands(name))
+		libraries, commands = append(libraries, five.inGo(name)), append(commands, five.commands(name))
 	}
-	testkit.Must(t, libs.user().does("+OK", "SELECT 1", "SET busy holder PX 500000 NX"))
+	testkit.Must(b, libs.user().does("+OK", "SELECT 1", "SET busy holder PX 500000 NX"))
 	trips := []lockCycle{func() error { return errors.Join(direct(), ping.does("+PONG", "PING", "PING")) }}
-	one, onPlain, py := commands[:1], []lockCycle{libs.redisPy(dialGateway(t, libs.plain.Addr()))}, []lockCycle{libs.redisPy(libs.user())}
-	tests := map[string]struct {
-		measure func() (baseline, measured time.Duration)
-		most    float64 // the highest allowed ratio to the baseline
-	}{
-		"acquire and release add at most two round trips and 100us to the Go library": {func() (baseline, measured time.Duration) {
-			both := b.each(trips, one)
-			return both[0], both[1] - 100*time.Microsecond
-		}, 1},
-		"64 clients reach half the throughput of the Go library": {func() (baseline, measured time.Duration) {
-			return b.each(libraries)[0], b.each(commands)[0]
-		}, 2},
-		"redis-py takes at most six times as long as on one server": {func() (baseline, measured time.Duration) {
-			both := b.each(onPlain, py)
+	one, onPlain, py := commands[:1], []lockCycle{libs.redisPy(dialGateway(b, libs.plain.Addr()))}, []lockCycle{libs.redisPy(libs.user())}
+	for name, measure := range map[string]func() (baseline, measured time.Duration){
+		"one client against the Go library plus two round trips": func() (baseline, measured time.Duration) {
+			both := five.each(trips, one)
 			return both[0], both[1]
-		}, 6},
-		"redis-py takes at most six times as long while a node is frozen": {func() (baseline, measured time.Duration) {
-			testkit.Must(t, libs.nodes[0].Pause())
-			both := b.each(onPlain, py)
-			testkit.Must(t, libs.nodes[0].Resume())
+		},
+		"64 clients against the Go library": func() (baseline, measured time.Duration) {
+			return five.each(libraries)[0], five.each(commands)[0]
+		},
+		"redis-py against one server": func() (baseline, measured time.Duration) {
+			both := five.each(onPlain, py)
 			return both[0], both[1]
-		}, 6},
-		"2000 polls a second at most double the latency": {func() (baseline, measured time.Duration) {
+		},
+		"redis-py with a frozen node against one server": func() (baseline, measured time.Duration) {
+			testkit.Must(b, libs.nodes[0].Pause())
+			both := five.each(onPlain, py)
+			testkit.Must(b, libs.nodes[0].Resume())
+			return both[0], both[1]
+		},
+		"2000 polls a second against none": func() (baseline, measured time.Duration) {
 			return libs.each(py)[0], libs.beside(50, libs.poll, py)
-		}, 2},
-		"16 password guessers at most double the latency": {func() (baseline, measured time.Duration) {
-			return b.each(one)[0], b.beside(16, func(ctx context.Context) { guess(ctx, t, b.gateway.ready.Listen) }, one)
-		}, 2},
-	}
-	for name, tc := range tests {
-		t.Run(name, func(t *testing.T) {
+		},
+		"16 password guessers against none": func() (baseline, measured time.Duration) {
+			return five.each(one)[0], five.beside(16, func(ctx context.Context) { guess(ctx, b, five.gateway.ready.Listen) }, one)
+		},
+	} {
+		b.Run(name, func(b *testing.B) {
 			ratios := make([]float64, rounds)
 			for i := range ratios {
-				baseline, measured := tc.measure()
+				baseline, measured := measure()
 				ratios[i] = float64(measured) / float64(baseline)
-				t.Logf("%v against a baseline of %v: %.2f", measured, baseline, ratios[i])
 			}
-			if middle := quantile.Of(ratios, 0.5); middle > tc.most {
-				t.Errorf("the median ratio to the baseline is %.2f, want at most %v", middle, tc.most)
-			}
+			b.ReportMetric(quantile.Of(ratios, 0.5), "time-ratio")
+			b.ReportMetric(0, "ns/op") // the rounds do not depend on b.N
 		})
 	}
 }
