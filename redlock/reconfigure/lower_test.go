@@ -63,9 +63,7 @@ func TestLowerMaxTTL_FailsIfNodeIsUnhealthyOrClientUsesLongerMaxTTL(t *testing.T
 			lease, err := short.Acquire(t.Context(), "job")
 			testkit.Must(t, err)
 			_ = lease.Release(t.Context()) // on a busy machine, the short lease may have ended
-			guards, err := short.Guards(t.Context())
-			testkit.Must(t, err)
-			for _, g := range guards {
+			for _, g := range guardsOf(t, short) {
 				if !g.Open || g.MaxTTL != maxTTL || g.LoweredTo != maxTTL {
 					t.Errorf("guard state = %+v, want an open node with the lower MaxTTL", g)
 				}

@@ -52,7 +52,7 @@ import (
 
 const (
 	// stepTimeout limits each step on one node.
-	stepTimeout = 2 * time.Second
+	stepTimeout = 5 * time.Second
 	// pollInterval is the time between two looks at the nodes while old leases expire.
 	pollInterval = time.Second
 	// minNodes and maxNodes limit the length of a list.
