@@ -13,8 +13,8 @@ import (
 
 // choose returns the mutants to try. It is an error if there are none, unless -since has excluded them.
 func (o options) choose(ctx context.Context) ([]mutant, error) {
-	if o.sample < 0 || o.parallel < 1 {
-		return nil, errors.New("-sample must not be negative, and -parallel must be at least 1")
+	if o.parallel < 1 {
+		return nil, errors.New("-parallel must be at least 1")
 	}
 	wanted, err := regexp.Compile(o.pick)
 	if err != nil {
@@ -29,18 +29,9 @@ func (o options) choose(ctx context.Context) ([]mutant, error) {
 		return nil, fmt.Errorf("-run %q matches no mutant", o.pick)
 	}
 	if o.since != "" {
-		if all, err = affectedSince(ctx, o.since, all); err != nil {
-			return nil, err
-		}
+		return affectedSince(ctx, o.since, all)
 	}
-	if o.sample == 0 || o.sample >= len(all) {
-		return all, nil
-	}
-	var some []mutant
-	for i := range o.sample {
-		some = append(some, all[i*len(all)/o.sample])
-	}
-	return some, nil
+	return all, nil
 }
 
 // affectedSince returns the mutants that the changes since a commit can affect. Those that are most likely to survive come

@@ -7,8 +7,7 @@
 //
 //	mutants: K killed of M
 //
-// The exit code is not 0 if a mutant survives, does not build, or no longer matches the code. With -quick, surviving is
-// no failure, because such a run leaves tests out.
+// The exit code is not 0 if a mutant survives, does not build, or no longer matches the code.
 //
 // With -since, only the mutants that a change can affect are tried.
 //
@@ -43,12 +42,7 @@ func main() {
 	flag.StringVar(&o.pick, "run", "", "only mutants whose name matches this regular expression")
 	flag.StringVar(&o.since, "since", "", "only mutants whose entry, file or test has changed since this `commit`, without their simulations")
 	flag.StringVar(&o.dir, "dir", "internal/checks/mutants", "where the *.mutant files are")
-	flag.Func("quick", "count only what go test -short -skip `regexp` notices, and print only the names of other mutants", func(skip string) error {
-		o.quick, o.selections = true, [][]string{{"-short", "-skip=" + skip}}
-		return nil
-	})
 	flag.BoolVar(&o.all, "all", false, "name every test that notices a mutant, in its package and in those of its tests")
-	flag.IntVar(&o.sample, "sample", 0, "try only this `number` of mutants, spread evenly over all; 0 means all")
 	flag.IntVar(&o.parallel, "parallel", 1, "how many mutants to try at once")
 	flag.DurationVar(&o.limit, "timeout", 0, "how long the tests for one mutant may run; a slow machine needs more (default 1m, with -all 10m)")
 	flag.Parse()
@@ -67,8 +61,7 @@ func main() {
 
 type options struct {
 	pick, dir, since string
-	sample, parallel int
-	quick            bool          // one selection of tests, without simulations, which some mutants may survive
+	parallel         int
 	selections       [][]string    // flags of go test; each selection is for the mutants that survive the one before
 	all              bool          // name every test that notices a mutant
 	limit            time.Duration // for the tests of one suite; 0 means the usual one
@@ -93,7 +86,7 @@ func run(ctx context.Context, o options, stdout, stderr io.Writer) (bool, error)
 			o.limit = 10 * time.Minute
 		}
 	}
-	r := &results{table: tabwriter.NewWriter(stdout, 0, 0, 2, ' ', 0), stderr: stderr, lenient: o.quick}
+	r := &results{table: tabwriter.NewWriter(stdout, 0, 0, 2, ' ', 0), stderr: stderr}
 	_, _ = fmt.Fprintln(r.table, "MUTANT\tVERDICT\tBY\tSEEDS\tTOOK")
 	cache, err := os.MkdirTemp(os.Getenv("GOTMPDIR"), "mutants-") // on the file system of the compiler's output
 	if err != nil {
@@ -154,7 +147,6 @@ type results struct {
 	brokenSuites  error // the suites that have failed without a mutant
 	table         *tabwriter.Writer
 	stderr        io.Writer
-	lenient       bool     // mutants may survive
 	abandoned     []string // says which mutants were begun but have no verdict, and why
 	notes         *checkpoint
 }
@@ -182,7 +174,7 @@ func (r *results) add(m mutant, v verdict, err error, took time.Duration) bool {
 	}
 	_, _ = fmt.Fprintf(r.table, "%s\t%s\t%s\t%s\t%.1fs\n", m.name, v.word(), v.by, v.seeds, took.Seconds())
 	_ = r.table.Flush() // show progress
-	if !v.killed && !(r.lenient && v.survived) {
+	if !v.killed {
 		r.failed = true
 		_, _ = fmt.Fprintln(r.stderr, v.detail)
 	}

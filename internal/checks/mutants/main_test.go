@@ -216,12 +216,8 @@ func TestRun_CountsKilledAndSurvivingMutants(t *testing.T) {
 			suite: "TestHangs", change: func(o *options) { o.limit = 2 * time.Second }, err: "takes longer than 1s", out: "mutants: 0 killed of 0\n",
 		},
 		"a test that checks nothing": {suite: "TestNothing", out: "mutants: 0 killed of 2\n", detail: `"wrong-sum" passes`},
-		"a quick run may have survivors": {
-			suite: "TestSum", change: func(o *options) { o.quick, o.selections = true, [][]string{{"-skip=^TestSum$"}} },
-			ok: true, out: "mutants: 0 killed of 2\n",
-		},
-		"an unknown base": {suite: "TestSum", change: func(o *options) { o.since = "yesterday" }, err: `the base "yesterday" must be a commit`},
-		"no such mutant":  {suite: "TestSum", change: func(o *options) { o.pick = "wrong-name" }, err: "matches no mutant"},
+		"an unknown base":            {suite: "TestSum", change: func(o *options) { o.since = "yesterday" }, err: `the base "yesterday" must be a commit`},
+		"no such mutant":             {suite: "TestSum", change: func(o *options) { o.pick = "wrong-name" }, err: "matches no mutant"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			setUpModule(t, tc.suite, sumTests)
@@ -280,28 +276,6 @@ func TestRunAll_ListsEveryKillingTest(t *testing.T) {
 	}
 	write(t, "sum_test.go", healthy)
 	table(". TestSum ")
-}
-
-// A sample has mutants from the whole list, at equal distances.
-func TestSample_SpreadsEvenlyOverMutants(t *testing.T) {
-	all, err := options{dir: ".", parallel: 1}.choose(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, size := range []int{1, 7, 50, len(all), len(all) + 1} {
-		some, err := options{dir: ".", parallel: 1, sample: size}.choose(t.Context())
-		if err != nil || len(some) != min(size, len(all)) {
-			t.Fatalf("a sample of %d has %d mutants, error %v", size, len(some), err)
-		}
-		last := 0
-		for _, m := range some {
-			at := slices.IndexFunc(all, func(other mutant) bool { return other.name == m.name })
-			if gap := at - last; gap > len(all)/len(some)+1 {
-				t.Errorf("a sample of %d leaves out %d mutants before %s", size, gap-1, m.name)
-			}
-			last = at
-		}
-	}
 }
 
 func TestFailedTest_FindsNameInOutput(t *testing.T) {

@@ -16,11 +16,10 @@ import (
 
 // A verdict is the result of trying a mutant.
 type verdict struct {
-	killed   bool
-	survived bool   // all tests passed; if neither is true, the mutant could not be tried
-	by       string // the test that failed
-	seeds    string // how many seeds the simulation needed
-	detail   string // output, if it was not killed
+	killed bool
+	by     string // the test that failed
+	seeds  string // how many seeds the simulation needed
+	detail string // output, if it was not killed
 }
 
 func (v verdict) word() string {
@@ -50,7 +49,7 @@ func (t *tests) try(ctx context.Context, m mutant) (verdict, error) {
 		noticed = t.every
 	}
 	v, err := noticed(ctx, m, overlay)
-	if err == nil && v.killed && m.seeds != "" && !t.quick && t.since == "" {
+	if err == nil && v.killed && m.seeds != "" && t.since == "" {
 		v, err = t.simulated(ctx, m, overlay, v)
 	}
 	return v, err
@@ -76,7 +75,7 @@ func (t *tests) tested(ctx context.Context, m mutant, overlay string) (verdict, 
 			return verdict{detail: fmt.Sprintf("mutant %q does not build:\n%s", m.name, out)}, nil
 		}
 	}
-	return verdict{survived: true, detail: fmt.Sprintf("mutant %q passes %v", m.name, m.tests)}, nil
+	return verdict{detail: fmt.Sprintf("mutant %q passes %v", m.name, m.tests)}, nil
 }
 
 // simulated counts how many seeds the simulation needs to detect the mutant. v is the result of the tests. Without the
@@ -95,7 +94,7 @@ func (t *tests) simulated(ctx context.Context, m mutant, overlay string, v verdi
 		_, failed = t.run(ctx, s, t.limit, flags)
 	}
 	if !failed {
-		return verdict{survived: true, detail: fmt.Sprintf("mutant %q passes the simulation %s, up to seed %s", m.name, m.seeds, s.seed)}, nil
+		return verdict{detail: fmt.Sprintf("mutant %q passes the simulation %s, up to seed %s", m.name, m.seeds, s.seed)}, nil
 	}
 	v.seeds = s.seed + " of " + m.seeds
 	_, err := t.pass(ctx, s, nil)
