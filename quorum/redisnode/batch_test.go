@@ -99,11 +99,13 @@ func TestBatching_CombinesConcurrentRequests(t *testing.T) {
 	server, plain, node := serve(t)
 	wantVerdict(t, ask(t, node, patience, acquire("warm")), quorum.Mine)
 	const all = 2000
-	for i := range all {
-		if i%2 == 1 {
-			testkit.Must(t, plain.Set(t.Context(), fmt.Sprint("key ", i), fmt.Sprint("holder ", i), time.Minute).Err())
+	_, err := plain.Pipelined(t.Context(), func(held redis.Pipeliner) error {
+		for i := 1; i < all; i += 2 {
+			held.Set(t.Context(), fmt.Sprint("key ", i), fmt.Sprint("holder ", i), time.Hour)
 		}
-	}
+		return nil
+	})
+	testkit.Must(t, err)
 	before := scriptCalls(t, plain)
 	testkit.Must(t, server.Pause())
 	b := newBurst(node, all)

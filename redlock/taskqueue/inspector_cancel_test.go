@@ -75,7 +75,7 @@ func TestCancel_RemovesTaskInEveryState(t *testing.T) {
 // worker is free, the consumer discards the canceled task, and the next task with the same ordering key runs.
 func TestCancel_PrefetchedTaskNeverRuns(t *testing.T) {
 	t.Parallel()
-	quorumtest.WatchStalls(t).Run(t, 5, func(trial *quorumtest.Trial) {
+	quorumtest.WatchStalls(t).Run(t, 9, func(trial *quorumtest.Trial) {
 		c, turns := newClient(t), taskqueue.OneAtATime("ada")
 		var l journal
 		long, endLong := context.WithCancel(t.Context())
@@ -93,13 +93,15 @@ func TestCancel_PrefetchedTaskNeverRuns(t *testing.T) {
 		_, err := producer(t, c).PublishMany(t.Context(), make([]string, 100)) // after short tasks, the consumer starts to prefetch
 		testkit.Must(t, err)
 		testkit.Eventually(t, "the short tasks are done", func() bool { return idle(t, c) })
+		cancelTask(t, inspector(t, c), "none", taskqueue.NotFound) // loads the script, so that the next Cancel is quick
 		publish(t, c, "long")
 		receive(t, begun)
-		id := publish(t, c, "cancelled", turns)
+		ids, err := producer(t, c).PublishMany(t.Context(), []string{"cancelled", "next"}, turns)
+		testkit.Must(t, err)
+		id := ids[0]
 		testkit.Eventually(t, "the consumer has prefetched the task", func() bool {
-			return stats(t, c).Groups[0].Pending == 2 || l.count("released "+id) > 0
+			return c.XPending(t.Context(), tasksKey, taskqueue.DefaultGroup).Val().Count == 2 || l.count("released "+id) > 0
 		})
-		publish(t, c, "next", turns)
 		result, err := inspector(t, c).Cancel(t.Context(), id)
 		testkit.Must(t, err)
 		if result != taskqueue.Interrupted { // the consumer releases a task that has waited behind a long one for a second

@@ -72,7 +72,7 @@ func TestAudit_NamesExistingCodeAndMutantsThatItsTestsCatch(t *testing.T) {
 			}
 		}
 	}
-	code, duties := lockSource(t), dutyRow.FindAllStringSubmatch(page, -1)
+	code, duties := declarations(t), dutyRow.FindAllStringSubmatch(page, -1)
 	if len(duties) == 0 {
 		t.Error("found no duties")
 	}
@@ -90,13 +90,18 @@ func TestAudit_NamesExistingCodeAndMutantsThatItsTestsCatch(t *testing.T) {
 	}
 }
 
-// lockSource returns the Go and Lua code of the library, without its tests.
-func lockSource(t *testing.T) string {
+// declarations returns the first line of each declaration of a Go function or type in the library, without its tests.
+func declarations(t *testing.T) string {
 	var source strings.Builder
 	for _, folder := range []string{"clock", "quorum", "redlock"} {
 		walkFiles(t, folder, func(file string) {
-			if ext := filepath.Ext(file); ext == ".lua" || ext == ".go" && !strings.HasSuffix(file, "_test.go") {
-				source.WriteString(doctest.Read(t, file))
+			if filepath.Ext(file) != ".go" || strings.HasSuffix(file, "_test.go") {
+				return
+			}
+			for line := range strings.Lines(doctest.Read(t, file)) {
+				if strings.HasPrefix(line, "func ") || strings.HasPrefix(line, "type ") {
+					source.WriteString(line)
+				}
 			}
 		})
 	}
