@@ -225,7 +225,7 @@ func TestTestLong_RunsEveryPartAndFailsIfOneFails(t *testing.T) {
 	parts := []string{"internal/e2e", "./tools", "chaos/failover", "benchmarks/peers", "examples", "redlock/redlockprom"}
 	c := newCheckout(t, nil)
 	files := checkouttest.Files{"bin/go": "#!/bin/sh\necho ./tools\n"}
-	for _, module := range strings.Fields("chaos/failover benchmarks/peers examples redlock/redlockgocron redlock/redlockotel redlock/redlockprom") {
+	for module := range strings.FieldsSeq("chaos/failover benchmarks/peers examples redlock/redlockgocron redlock/redlockotel redlock/redlockprom") {
 		files[module+"/go.mod"] = "fake"
 	}
 	checkouttest.Write(t, c.dir, files)
