@@ -11,6 +11,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock/taskqueue"
 )
@@ -79,35 +80,37 @@ func TestWithLimit_ConsumerWaitingForTaskCountsTowardsLimit(t *testing.T) {
 // that none of its workers is free to start.
 func TestWithLimit_UsesOnePermitPerRunningTask(t *testing.T) {
 	t.Parallel()
-	c := newClient(t)
-	long, begun := make(chan bool), make(chan bool, 1)
-	defer close(long)
-	begin := func() {
-		start(t, c, func(_ context.Context, task taskqueue.Task[string]) error {
-			begun <- true
-			if task.Payload == "long" {
-				<-long
-			}
-			return nil
-		}, taskqueue.WithLimit(2), taskqueue.WithConcurrency(1), taskqueue.WithReclaim(taskqueue.DefaultReclaim),
-			taskqueue.WithHooks(taskqueue.Hooks{Released: func(taskqueue.ReleasedEvent) { t.Error("a task was prefetched behind the long one, and then released") }}))
-	}
-	run := func(task string) {
-		awaitBlocked(t, c, 1)
-		publish(t, c, task)
-		receive(t, begun)
-	}
-	begin()
-	run("short") // the consumer learns that tasks are short, so it would prefetch without the limit
-	run("long")
-	began := time.Now()
-	begin()
-	for range 3 {
-		run("short")
-	}
-	if took := time.Since(began); took > taskqueue.DefaultVisibility/2 { // a reserved permit lasts for a visibility timeout
-		t.Errorf("three short tasks took %v while a long one ran, want them not to wait for a permit", took)
-	}
+	quorumtest.WatchStalls(t).Run(t, 5, func(trial *quorumtest.Trial) {
+		c := newClient(t)
+		long, begun := make(chan bool), make(chan bool, 1)
+		defer close(long)
+		begin := func() {
+			start(t, c, func(_ context.Context, task taskqueue.Task[string]) error {
+				begun <- true
+				if task.Payload == "long" {
+					<-long
+				}
+				return nil
+			}, taskqueue.WithLimit(2), taskqueue.WithConcurrency(1), taskqueue.WithReclaim(taskqueue.DefaultReclaim),
+				taskqueue.WithHooks(taskqueue.Hooks{Released: func(taskqueue.ReleasedEvent) { t.Error("a task was prefetched behind the long one, and then released") }}))
+		}
+		run := func(task string) {
+			awaitBlocked(t, c, 1)
+			publish(t, c, task)
+			receive(t, begun)
+		}
+		begin()
+		run("short") // the consumer learns that tasks are short, so it would prefetch without the limit
+		run("long")
+		began := time.Now()
+		begin()
+		for range 3 {
+			run("short")
+		}
+		if took := time.Since(began); took > taskqueue.DefaultVisibility/10 {
+			trial.Miss(300*time.Millisecond, "three short tasks took %v while a long one ran, want them not to wait for a permit", took)
+		}
+	})
 }
 
 // docs/queue-ordering.md shows a handler that waits for a rate limiter (bookBills). That handler must stay within its rate.
