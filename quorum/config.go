@@ -75,6 +75,9 @@ type Terms struct {
 	// Grace is how much longer than TTL the nodes keep the key. The extra time covers a stall of the holder between checking
 	// the clock and acting. It must not be negative.
 	Grace time.Duration
+	// MinLifetime is the least time for which the claim's first request asks the nodes to keep the key. It does not add to the
+	// claim's validity, and must not exceed MaxTTL. A later release may still delete the key.
+	MinLifetime time.Duration
 	// MinValidity is the least time for which a new claim must still be valid when it is returned to the caller.
 	MinValidity time.Duration
 	// Timeout bounds each request to a node, measured from when the request is sent. It is at most [MaxTimeout].
@@ -96,7 +99,7 @@ type Terms struct {
 	// one.
 	InTurn bool
 	// StillHeld lets [Engine.Resume] and [Engine.TakeOver] count the vote of a node in quarantine, unless they need a new token.
-	// The caller asserts that the value has neither been released nor expired.
+	// The caller asserts that it holds this very key, and that the value has neither been released nor expired.
 	StillHeld bool
 	// Shared requests a reader's claim, which is valid together with other shared claims; see [Op.Shared]. It has no token,
 	// and cannot be handed over, taken over or resumed. The ID of its Waiter must come from [ReaderID].

@@ -157,7 +157,7 @@ func (c *Claim) settleToken() (raiseTo uint64, settled bool) {
 		return 0, true
 	}
 	if c.search.unknown {
-		return readCounters, false
+		return rules.ReadCounters, false
 	}
 	var inline [8]rules.Counter
 	token, settled := rules.SettleToken(c.counters(inline[:0]), c.search.minToken)

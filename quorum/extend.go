@@ -50,7 +50,7 @@ func (c *Claim) Renew(done func(error)) {
 
 // extend starts an extension round. If done is not nil, it is called with the outcome.
 func (c *Claim) extend(t *extendOp, done func(error)) *round {
-	t.lifetime, t.healing = c.lifetime(), rules.NewHealing(len(c.nodes), t.resumes)
+	t.lifetime, t.healing = max(t.lifetime, c.lifetime()), rules.NewHealing(len(c.nodes), t.resumes)
 	r := c.newRound(t)
 	if done != nil {
 		r.decided = func() { done(r.extended()) }
@@ -86,7 +86,7 @@ func (v *votes) stillHeld() error {
 
 // extendOp is the roundOp of an extension. Nodes that have the key reset its TTL, and nodes that have lost it are healed.
 type extendOp struct {
-	// lifetime is the key expiry to request, fixed when the extension began. A concurrent SetTTL does not change it.
+	// lifetime is the key expiry to request: at least the claim's when the extension began. A concurrent SetTTL does not change it.
 	lifetime time.Duration
 	// resumes is true for the extension made by Engine.Resume.
 	resumes bool

@@ -13,7 +13,7 @@ import (
 // grants have expired. Without it, a node that was restarted, flushed or replaced could grant a key twice.
 //
 // Each node stores a marker key that names the run of the server process (its run ID) in which the node was opened, that
-// is, allowed to vote. The node votes only during that run, unless Trust is set or the restart was planned. A restart
+// is, allowed to vote. The node votes only during that run, unless Trust is set. A restart
 // changes the run ID, even if the data survives. A flush, or a different server at the same address, loses the marker. In
 // all these cases the node is in quarantine, counted from when the first client notices. The node itself checks the marker
 // with every vote; for Redis, see the Lua scripts of package redisnode.
@@ -30,7 +30,8 @@ type Guard struct {
 	Fleet string
 	Size  int
 	// Trust lets a restarted node vote at once if it still has its marker key, which records that it was allowed to vote. By
-	// setting Trust, the operator asserts that nodes keep all their data across restarts.
+	// setting Trust, the operator asserts that nodes keep all their data across restarts. A Redis server must also have its
+	// append-only file on.
 	Trust bool
 	// EachVote makes a node verify with every vote that it has not restarted or lost its data. It is for clients whose
 	// connection can survive a restart (through a proxy, for example), and who would therefore not notice the restart.

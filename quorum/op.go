@@ -69,10 +69,10 @@ type Op struct {
 	// Acquire, a Heal or a HandOver. If Guard is nil, the node always votes. One client uses the same Guard for all its
 	// lock operations. Hello and Open require a Guard.
 	Guard *Guard
-	// Resumes marks an Inspect, an Extend or a HandOver with which a client takes over a value that it does not hold yet. A
-	// node in quarantine may have a stale copy of that value, so it replies Quarantined if the operation has a Guard. With
-	// StillHeld the node executes the operation in quarantine too; see [Terms.StillHeld]. None of these kinds creates a key.
-	// An operation that has StillHeld must not request a token.
+	// Resumes marks an Inspect, an Extend, a Raise or a HandOver with which a client takes over a value that it does not hold
+	// yet. A node in quarantine may have a stale copy of that value, so it replies Quarantined if the operation has a Guard. With
+	// StillHeld the node executes the operation in quarantine too; see [Terms.StillHeld]. None of these kinds creates a key, or
+	// brings its expiry forward. An operation that has StillHeld must not request or raise a token.
 	Resumes, StillHeld bool
 	// Guarded makes an Inspect with a Guard obey the restart guard: a node in quarantine replies Quarantined, and a
 	// [Replicated] node replies only after its replicas have confirmed. Other kinds must not set it.
@@ -104,12 +104,13 @@ const (
 	Release Kind = Kind(rules.Release)
 	// Inspect changes nothing. It answers Mine if the key holds Value, else Free or Other.
 	Inspect Kind = Kind(rules.Inspect)
-	// HandOver replaces Value by Next if the key holds Value, and sets the key to expire TTL from now. If the key already
-	// holds Next, HandOver acts like a repeated Acquire of Next. Otherwise it changes nothing. The reply is a vote for
-	// Next: Mine (the key now holds Next), Free, Other or Late.
+	// HandOver replaces Value by Next if the key holds Value, and sets the key to expire TTL from now. With [Op.Resumes], a key
+	// that expires later keeps its expiry. If the key already holds Next, HandOver acts like a repeated Acquire of Next.
+	// Otherwise it changes nothing. The reply is a vote for Next: Mine (the key now holds Next), Free, Other or Late.
 	HandOver Kind = Kind(rules.HandOver)
 	// Raise raises the key's fencing counter to at least Token, if the key holds Value. It changes nothing else. It
-	// answers Mine with the resulting counter, Free or Other.
+	// answers Mine with the resulting counter, Free or Other. A Token of 1 serves to read the counter, which is then raised to at
+	// least the [Opening.Floor] with which the node was opened.
 	Raise Kind = Kind(rules.Raise)
 	// Hello asks for the node's [GuardState], and updates what the node stores about its guard; see [Guard]. It has
 	// no key and no value. It answers Mine, with [Answer.Guard].
@@ -159,7 +160,7 @@ func (op *Op) UsesWaiter() bool {
 // before it executes an operation.
 func (op *Op) Validate() error {
 	switch {
-	case op.Kind < Acquire || op.Kind > Withdraw:
+	case !rules.Kind(op.Kind).IsKnown():
 		return fmt.Errorf("operation of unknown kind %d", op.Kind)
 	case op.Kind.ConcernsGuard():
 		return op.validateGuard()
@@ -198,7 +199,7 @@ func (op *Op) validateChange() error {
 
 // validateResumes keeps StillHeld from opening a node in quarantine to a new key or a token.
 func (op *Op) validateResumes() error {
-	if op.Resumes && (op.Kind == Acquire || op.Kind == Heal || op.StillHeld && !rules.MayAssertStillHeld(op.WantsToken())) {
+	if op.Resumes && (op.Kind == Acquire || op.Kind == Heal || op.StillHeld && !rules.CountsInQuarantine(useFor(op.WantsToken() || op.Kind == Raise), true)) {
 		return fmt.Errorf("%v that resumes a value: want no new key, and no token if the value is still held", op.Kind)
 	}
 	return nil

@@ -35,7 +35,7 @@ func (e *Engine) Resume(ctx context.Context, key, value string, token uint64, pa
 		return nil, err
 	}
 	defer slot.End()
-	params.StillHeld = params.StillHeld && rules.MayAssertStillHeld(token == 0 && params.TokenHint > 0)
+	params.StillHeld = rules.CountsInQuarantine(useFor(token == 0 && params.TokenHint > 0), params.StillHeld)
 	if _, err := e.confirmHeldOnceOpen(ctx, key, slices.Repeat([]string{value}, len(e.peers)), params); err != nil {
 		return nil, err
 	}
@@ -46,7 +46,7 @@ func (e *Engine) Resume(ctx context.Context, key, value string, token uint64, pa
 	for i := range c.nodes {
 		c.nodes[i].mayHold = true
 	}
-	r := c.extend(&extendOp{resumes: true}, nil)
+	r := c.extend(&extendOp{resumes: true, lifetime: params.MinLifetime}, nil)
 	if err := r.awaitUpkeep(ctx); err != nil {
 		return nil, err
 	}
@@ -57,6 +57,43 @@ func (e *Engine) Resume(ctx context.Context, key, value string, token uint64, pa
 		return nil, err
 	}
 	return c, nil
+}
+
+// useFor returns what a client does with a key that it takes over.
+func useFor(needsToken bool) rules.Use {
+	if needsToken {
+		return rules.ReadCounter
+	}
+	return rules.Keep
+}
+
+// Confirm proves that value is no stale copy, because a quorum of open nodes holds it under key. It returns the longest remaining
+// TTL among these nodes, which covers every extension that has succeeded. Confirm changes nothing, and its errors are those of
+// [Engine.Resume].
+//
+// With interchangeable, the caller asserts that it holds this key or another one that serves it equally well. A quarantine is
+// then no error if every node replies and none has another value. left is 0 in that case.
+func (e *Engine) Confirm(ctx context.Context, key, value string, interchangeable bool, timeout time.Duration) (left time.Duration, err error) {
+	if err := e.begin(); err != nil {
+		return 0, err
+	}
+	defer e.calls.Done()
+	params := Terms{Timeout: timeout, StillHeld: rules.CountsInQuarantine(rules.MeasureTime, interchangeable)}
+	left, err = e.confirmHeldOnceOpen(ctx, key, slices.Repeat([]string{value}, len(e.peers)), params)
+	if failure, failed := errors.AsType[*MissError](err); !failed || failure.Reason != InQuarantine || !interchangeable {
+		return left, err
+	}
+	inspect := e.inspect(key)
+	inspect.Value, inspect.Resumes, inspect.StillHeld = value, true, true
+	answers, interrupted := e.query(ctx, timeout, func(int) (Op, bool) { return inspect, true }, nil)
+	verdicts := make([]rules.Verdict, len(e.peers))
+	for i, ans := range answers {
+		verdicts[i] = rules.Verdict(ans.Verdict)
+	}
+	if rules.IsAsGoodAsNamed(interchangeable, verdicts) {
+		return 0, nil
+	}
+	return 0, cmp.Or(interrupted, err)
 }
 
 // confirmHeldOnceOpen is like confirmHeld, but asks again if the engine can open the nodes at once. A node whose quarantine
@@ -118,8 +155,9 @@ func (v *votes) mayBlameQuarantine() bool {
 //
 // before[i] is the old value on node i, or "" if that node has none. Each node swaps the values atomically, so no other
 // client can acquire the lock in between. Once a majority has the new value, it is also stored on the nodes that had none.
-// left is the longest remaining TTL of the old keys. The new keys live at least that long, because the previous holder may
-// still rely on the lock.
+// No node brings the key's expiry forward, because the previous holder may still rely on the lock. left is the longest remaining
+// TTL of the old keys that the caller has read. It is requested from all nodes, so that a node that has missed an extension
+// catches up.
 //
 // TakeOver needs as many votes as an acquire, and also obtains a fencing token. After an error nothing is undone, and value
 // must not be used again: each node keeps the old or the new value until it expires, so no other client can get a majority
@@ -143,7 +181,7 @@ func (e *Engine) TakeOver(ctx context.Context, key string, before []string, left
 	if err := e.recheckConflict(ctx); err != nil {
 		return nil, err
 	}
-	params.StillHeld = params.StillHeld && rules.MayAssertStillHeld(params.TokenHint > 0)
+	params.StillHeld = rules.CountsInQuarantine(useFor(params.TokenHint > 0), params.StillHeld)
 	leftOnOpen, err := e.askOpenNodes(ctx, key, before, params)
 	if err != nil {
 		return nil, err
@@ -170,7 +208,7 @@ func (e *Engine) TakeOver(ctx context.Context, key string, before []string, left
 	if err := c.confirm(ctx); err != nil {
 		return nil, err
 	}
-	c.removeEarlier(before, left)
+	c.repeatMissedSwaps(before, min(left, params.MaxTTL))
 	return c, nil
 }
 
@@ -179,8 +217,7 @@ func (e *Engine) TakeOver(ctx context.Context, key string, before []string, left
 // It returns an error if the quarantine would make the takeover fail. Such a takeover would still replace the value on the open
 // nodes. The holder could then no longer renew, although a quarantine allows renewals.
 //
-// left is the longest remaining TTL on a quorum of open nodes. The caller may have read a shorter one, because a node in
-// quarantine can have lost the latest extension.
+// left is the longest remaining TTL on a quorum of open nodes. The caller may have read a shorter one from a node in quarantine.
 func (e *Engine) askOpenNodes(ctx context.Context, key string, before []string, params Terms) (left time.Duration, err error) {
 	isClosed := func(p *peer) bool {
 		state := p.guard.Load()
@@ -210,39 +247,56 @@ func (t *takeOverOp) operation(q *request, now clock.Instant) (op Op, known *Ans
 	}
 	op = c.replace(value, now)
 	op.Resumes, op.StillHeld = true, c.params.StillHeld
-	op.TTL = time.Duration(c.maxLifetime.Load()) // at least the old key's TTL, on which its holder may still rely
+	op.TTL = time.Duration(c.maxLifetime.Load()) // at least the old keys' longest TTL
 	return op, nil
 }
 
-// removeEarlier queues a release of the old value for every node that has not confirmed the new value. That includes nodes
-// that did not have the old value, because a delayed request from the previous holder may still write it there. Without the
-// release, the old value would cost this claim the node's vote, and could outlive the claim.
-func (c *Claim) removeEarlier(before []string, left time.Duration) {
+// repeatMissedSwaps queues the takeover again for every node that has not confirmed the new value. That includes nodes that did
+// not have the old value, because a delayed request from the previous holder may still write it there. The old value would cost
+// this claim the node's vote. But it must not be deleted while the lock is held, because the node may be one of those whose
+// promise the previous holder relies on.
+func (c *Claim) repeatMissedSwaps(before []string, left time.Duration) {
 	now := c.engine.clock.Now()
-	c.mu.Lock()
-	promised := c.promises(nil)
-	c.mu.Unlock()
 	for i, p := range c.engine.peers {
-		if now.Before(promised[i]) {
+		if promised, _ := c.Promise(i); now.Before(promised) {
 			continue
 		}
-		value, pending := before[i], c.timeout() // how long this take-over's own request may still be executed
+		value, pending := before[i], c.timeout() // how long this takeover's own request may still be executed
 		if value == "" {
 			value, pending = cmp.Or(before...), MaxTimeout // how long a request of the previous holder may still be executed
 		}
 		p.undoLater(undo{
-			subject: subject{key: c.key, value: value}, keepUntil: clock.Never, timeout: c.timeout(),
+			subject: subject{key: c.key, value: value}, keepUntil: now.Add(left), timeout: c.timeout(), takeOver: c,
 			notBefore: now.Add(pending),
-			giveUp:    now.Add(left).Add(pending),
+			giveUp:    now.Add(max(left, c.params.MaxTTL)).Add(pending),
 		})
 	}
+}
+
+// missedSwap returns the operation for u, an entry of repeatMissedSwaps for node i. Once the claim has been released or handed
+// over, that is a release of the old value.
+func (c *Claim) missedSwap(i int, u undo, now clock.Instant) Op {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.ended.Load() && !c.abandoned.Load() {
+		op := u.subject.op(Release, c.engine.guard)
+		op.TTL = keepFor(c.keep, now)
+		return op
+	}
+	// A node in quarantine may replace the value too: a quorum has confirmed the takeover, and the operation names the old value.
+	op := u.subject.op(HandOver, c.engine.guard)
+	op.Next, op.Resumes, op.StillHeld = c.value, true, true
+	op.TTL, op.NotAfter = max(keepFor(u.keepUntil, now), time.Millisecond), now.Add(u.timeout)
+	c.nodes[i].mayHold = true
+	c.nodes[i].recordInDoubt(inDoubt{write: op.NotAfter.Add(u.timeout), extend: clock.Never}) // one more timeout for Answer.Slack
+	return op
 }
 
 // replace returns the HandOver operation that replaces value by c's value.
 func (c *Claim) replace(value string, now clock.Instant) Op {
 	op := c.op(HandOver)
 	op.Value, op.Next = value, c.value
-	op.TTL, op.NotAfter = c.lifetime(), now.Add(c.timeout())
+	op.TTL, op.NotAfter = c.firstLifetime(), now.Add(c.timeout())
 	op.TokenHint, op.MaxTTL = c.params.TokenHint, c.params.MaxTTL
 	op.Waiter = c.waiter
 	return op

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/quorum/internal/rules"
 )
 
 // A tokenSearch is the state of determining a claim's fencing token. Each node that grants the claim returns its own counter.
@@ -47,10 +48,6 @@ func (c *Claim) toRaise(i int, token uint64) (ask bool, given uint64) {
 	given = c.nodes[i].evidence.Counter
 	return given < token && (given > 0 || c.search.unknown), given
 }
-
-// readCounters is the token to put in a Raise that should only read the counters. No counter is less than 1, so none
-// changes.
-const readCounters = 1
 
 // findToken runs Raise rounds until the claim's token is settled, and then calls done. The error is a [*MissError] if too
 // few nodes still hold the value, or if nodes keep returning greater counters. done may be called before findToken returns,
@@ -137,5 +134,6 @@ func (c *Claim) awaitToken(ctx context.Context) error {
 func (c *Claim) raise(token uint64) Op {
 	op := c.op(Raise)
 	op.Token, op.MaxTTL = token, c.params.MaxTTL
+	op.Resumes = token == rules.ReadCounters // the node may have restarted since it confirmed the value
 	return op
 }

@@ -26,6 +26,8 @@ type undo struct {
 	notice releaseNotice
 	// list, if not nil, is a shared wait list on which the release is also announced; see announceOnList.
 	list *List
+	// takeOver, if not nil, is the claim whose takeover the node has missed; see Claim.missedSwap.
+	takeOver *Claim
 }
 
 const (
@@ -37,8 +39,12 @@ const (
 	undoLimit = 1 << 16
 )
 
-func (u undo) op(now clock.Instant, guard *Guard) Op {
-	op := u.subject.op(Release, guard)
+// op returns the operation to send to the node now.
+func (u undo) op(to *peer, now clock.Instant) Op {
+	if u.takeOver != nil {
+		return u.takeOver.missedSwap(to.index, u, now)
+	}
+	op := u.subject.op(Release, to.engine.guard)
 	op.TTL, op.Announce, op.Waiter = keepFor(u.keepUntil, now), u.notice.announce, u.notice.waiter
 	return op
 }
@@ -135,13 +141,16 @@ func (p *peer) sendUndos(due []undo, now clock.Instant) {
 	ops := make([]Op, len(due))
 	timeout := time.Duration(0)
 	for i, u := range due {
-		ops[i] = u.op(now, p.engine.guard)
+		ops[i] = u.op(p, now)
 		timeout = max(timeout, u.timeout)
 	}
 	closing := p.engine.isClosing()
 	answers := p.sendBatch(ops, timeout)
 	now = p.engine.clock.Now()
 	for i, u := range due {
+		if answers[i].Verdict == Late { // only the swap of a takeover has a deadline
+			answers[i].Verdict = Failed
+		}
 		if answers[i].Answered() && u.list != nil && u.notice.announce && u.keepUntil == clock.Never {
 			p.announceOnList(u.list, u.timeout)
 		}

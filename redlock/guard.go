@@ -36,9 +36,11 @@ const (
 	// GuardStrict is GuardDefault without the exception for new fleets: their nodes also stay in quarantine, unless
 	// [Locker.Bootstrap] is called.
 	GuardStrict
-	// GuardTrustPersistence lets a node vote at once if it restarts with its data. Use it only with appendonly yes,
-	// appendfsync always and no-appendfsync-on-rewrite no: with other settings a server may come back without its latest
-	// locks. A promoted replica may also lack the latest locks, so never promote one.
+	// GuardTrustPersistence lets a node vote at once if it restarts from its append-only file. A node whose append-only file is
+	// off gets the usual quarantine. Use the policy only with appendonly yes, appendfsync always and no-appendfsync-on-rewrite no
+	// in the server's configuration file: with other settings a server may come back without its latest locks. A promoted
+	// replica may also lack the latest locks, so never promote one. After you restore or repair an append-only file, keep
+	// clients away from the server for MaxTTL.
 	GuardTrustPersistence
 	// GuardOff turns the guard off, so that a new or restarted server grants locks at once. It is for development, for tests
 	// on miniredis, and for servers whose Redis user is not allowed to run INFO, or to run scripts on keys under "redlock:".

@@ -13,9 +13,7 @@ import (
 func (l *Lease) handOver(ctx context.Context, successor *waiting.Call) (bool, error) {
 	decided := make(chan error, 1)
 	l.locker.startHandOver(l.claim, successor, l.streak.Next(), func(err error) { decided <- err })
-	if ctx.Err() != nil {
-		ctx = context.WithoutCancel(ctx)
-	}
+	ctx = ignoreIfDone(ctx)
 	quorum.Waiting(ctx)
 	select {
 	case err := <-decided:
@@ -46,7 +44,7 @@ func (l *Locker) startHandOver(claim *quorum.Claim, successor *waiting.Call, str
 	if successor.Policy != waiting.AnyOf {
 		try.Waiter = &quorum.Waiter{ID: l.id}
 	}
-	claim.HandOver(newValue(successor.Holder), l.claimParams(successor, try, nil), func(next *quorum.Claim, err error) bool {
+	claim.HandOver(newValue(successor.Holder, successor.AnySlot), l.claimParams(successor, try, nil), func(next *quorum.Claim, err error) bool {
 		defer l.calls.Done()
 		decided(err)
 		if !l.queues.Deliver(successor, next, streak) && next != nil {

@@ -48,7 +48,7 @@ func TestAcceptHandOver_ReleasesLockIfLockerIsClosedOrLeaseNearlyExpired(t *test
 			c, err := l.begin(t.Context(), "job", nil)
 			testkit.Must(t, err)
 			defer l.calls.Done()
-			claim, err := l.engine.Acquire(t.Context(), "job", newValue("me"), *c.Params)
+			claim, err := l.engine.Acquire(t.Context(), "job", newValue("me", false), *c.Params)
 			testkit.Must(t, err)
 			tc.disrupt(l, c)
 			if lease, err := l.acceptHandOver(t.Context(), c, claim); !errors.Is(err, tc.want) {
@@ -107,7 +107,7 @@ func cancelAtDelivery(t *testing.T, lost bool) {
 		start := time.Now()
 		params := lease.cfg.baseParams(l.cfg.maxTTL)
 		params.Waiter = &quorum.Waiter{ID: l.id}
-		lease.claim.HandOver(newValue("successor"), params, func(claim *quorum.Claim, err error) bool {
+		lease.claim.HandOver(newValue("successor", false), params, func(claim *quorum.Claim, err error) bool {
 			defer l.calls.Done()
 			if s == nil || claim == nil || err != nil {
 				t.Errorf("successor %v, claim %v, error %v; want a successful hand-over", s, claim, err)

@@ -13,14 +13,14 @@ import (
 )
 
 // WithRenewedHold is [WithMinHold] for a duration that may exceed MaxTTL, up to a year. If more than MaxTTL of d is left when
-// the lease is released, Release renews the lock instead, and the Locker keeps renewing it in the background until d has
-// passed. Hooks, [Stats] and [Locker.Leases] report the lock as held until then. Releasing such a lease from Leases
-// shortens its hold to at most MaxTTL. Default 0.
+// the lease is released, or the nodes do not confirm that they keep the lock for the rest of d, the Locker keeps renewing the lock
+// in the background until d has passed. Hooks, [Stats] and [Locker.Leases] report the lock as held until then. Releasing such a
+// lease from Leases shortens its hold to at most MaxTTL. Default 0.
 //
 // Such a hold needs a running process. If the process dies, the lock expires within the TTL, and after [Locker.Close] within
 // MaxTTL. So call [Locker.AwaitHolds] before Close. Of WithRenewedHold and WithMinHold, the later option applies.
 func WithRenewedHold(d time.Duration) LeaseOption {
-	return leaseOption(func(c *leaseConfig) { c.minHold, c.renewsHold = d, true })
+	return leaseOption(func(c *leaseConfig) { c.minHold, c.firstLifetime, c.renewsHold = d, 0, true })
 }
 
 // AwaitHolds waits until the locks that the Locker is renewing because of [WithRenewedHold] have been released. It does not
@@ -100,11 +100,11 @@ func (l *Lease) holdLeft(now moment) time.Duration {
 	return max(l.acquired.Add(l.cfg.minHold).Sub(now.instant), 0)
 }
 
-// startHold continues a lease that was just released with an internal lease on the same claim, if the nodes cannot keep the
-// lock for the rest of its hold. It returns nil if the caller has to release the claim.
+// startHold continues a lease that was just released with an internal lease on the same claim, unless the nodes already keep
+// the lock for the rest of its hold. It returns nil if the caller has to release the claim.
 func (l *Lease) startHold(ctx context.Context, now moment) *Lease {
 	locker := l.locker
-	if !l.cfg.renewsHold || l.holdLeft(now) <= locker.cfg.maxTTL || !locker.addCall() {
+	if !l.cfg.renewsHold || l.storeHold(ctx, now) || !locker.addCall() {
 		return nil
 	}
 	cfg := *l.cfg
@@ -123,19 +123,39 @@ func (l *Lease) startHold(ctx context.Context, now moment) *Lease {
 	return next
 }
 
-// confirmHold renews the internal lease of a hold that has just begun, and returns false if the nodes certainly no longer had
-// the lock. The renewal stands in for the release, from whose replies Do learns that the lock was taken over during the work.
-// If the renewal fails for another reason, the hold goes on.
-func (l *Lease) confirmHold(ctx context.Context) (held bool) {
+// storeHold makes the nodes keep the lock for the rest of its hold, and reports whether they do. It extends the lock instead of
+// releasing it, because a claim whose release has failed cannot be renewed any more.
+func (l *Lease) storeHold(ctx context.Context, now moment) bool {
+	left, ttl := l.holdLeft(now), l.claim.TTL()
+	switch {
+	case left <= l.until().Sub(now.instant):
+		return true
+	case left > l.locker.cfg.maxTTL:
+		return false
+	}
+	l.claim.SetTTL(max(left-l.cfg.grace, ttl), nodeTimeout(ttl))
+	defer l.claim.SetTTL(ttl, nodeTimeout(ttl))
+	return l.claim.Extend(ignoreIfDone(ctx)) == nil
+}
+
+// ignoreIfDone returns ctx, without its cancellation if it is already done, so that a deferred Release works.
+func ignoreIfDone(ctx context.Context) context.Context {
 	if ctx.Err() != nil {
-		ctx = context.WithoutCancel(ctx)
+		return context.WithoutCancel(ctx)
 	}
-	err := l.claim.Extend(ctx)
-	if ended := l.finishExtend(err); errors.Is(ended, ErrLost) {
-		l.locker.holds.setNotBegun(ended)
+	return ctx
+}
+
+// confirmHold renews the internal lease of a hold that has just begun. held is false if the nodes certainly no longer had the
+// lock. The renewal stands in for the release, from whose replies Do learns that the lock was taken over during the work. If the
+// renewal fails, the hold goes on for as long as its lease is valid.
+func (l *Lease) confirmHold(ctx context.Context) (held bool, err error) {
+	extendErr := l.claim.Extend(ignoreIfDone(ctx))
+	if err = l.finishExtend(extendErr); errors.Is(err, ErrLost) {
+		l.locker.holds.setNotBegun(err)
 	}
-	failure, failed := errors.AsType[*quorum.MissError](err)
-	return !failed || !isDenied(failure)
+	failure, failed := errors.AsType[*quorum.MissError](extendErr)
+	return !failed || !isDenied(failure), err
 }
 
 // finishHold releases the internal lease of a hold when the hold is over. It returns why the lease has ended earlier, or nil.

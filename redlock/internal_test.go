@@ -15,7 +15,7 @@ import (
 func TestNewValue_IsUniqueAndContainsHolderLabel(t *testing.T) {
 	seen := make(map[string]bool)
 	for range 1000 {
-		value := newValue("host:1")
+		value := newValue("host:1", false)
 		if seen[value] {
 			t.Fatalf("newValue returned %q twice", value)
 		}
@@ -32,7 +32,7 @@ func TestNewValue_IsUniqueAndContainsHolderLabel(t *testing.T) {
 }
 
 func FuzzTicket(f *testing.F) {
-	f.Add(uint64(7), "job", newValue("me"), "AgABeHk")
+	f.Add(uint64(7), "job", newValue("me", false), "AgABeHk")
 	f.Add(quorum.MaxToken-1, "\x00\xff", "v", "")
 	f.Fuzz(func(t *testing.T, token uint64, key, value, junk string) {
 		if n, k, v, err := parseTicket(newTicket(token, key, value)); err == nil && (n != token || k != key || v != value) {

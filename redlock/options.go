@@ -67,6 +67,8 @@ type leaseConfig struct {
 	// minValidity is 0 if it was not set; effectiveMinValidity applies the default.
 	minValidity      time.Duration
 	minHold, maxHold time.Duration
+	// firstLifetime is the least time for which the acquisition asks the nodes to keep the lock, to cover WithMinHold.
+	firstLifetime time.Duration
 	// renewsHold is true if minHold comes from WithRenewedHold, and so may exceed MaxTTL.
 	renewsHold          bool
 	maxWait, outageWait time.Duration
@@ -79,8 +81,8 @@ type leaseConfig struct {
 	labelled         bool
 	renew, homeFirst bool
 	token, probes    bool
-	// stillHeld is true if WithStillHeld was given.
-	stillHeld bool
+	// stillHeld and anySlot are true if WithStillHeld and WithAnySlot were given.
+	stillHeld, anySlot bool
 	kindSettings
 	// kind is the kind of lock that kindSettings ask for. kindErr is not nil if they ask for several.
 	kind    kind
@@ -234,10 +236,10 @@ func WithMaxHold(d time.Duration) LeaseOption {
 
 // WithMinHold keeps the lock for at least d after its acquisition, even if it is released earlier. So a job that takes one
 // second does not run again on a machine whose clock is two seconds behind. Release returns at once, and the nodes keep the
-// lock for the rest of d. If the holder dies, they keep the lock for the TTL only. d must not exceed MaxTTL; for a longer
-// hold, use [WithRenewedHold]. Default 0.
+// lock for the rest of d. The acquisition already asks them to keep it that long, so the hold also lasts if the release is lost
+// or the holder dies. d must not exceed MaxTTL; for a longer hold, use [WithRenewedHold]. Default 0.
 func WithMinHold(d time.Duration) LeaseOption {
-	return leaseOption(func(c *leaseConfig) { c.minHold, c.renewsHold = d, false })
+	return leaseOption(func(c *leaseConfig) { c.minHold, c.firstLifetime, c.renewsHold = d, d, false })
 }
 
 // WithHolder sets the label that shows other clients who holds the lock, for example "billing-7:4711". Everyone who can

@@ -28,6 +28,14 @@ func WithPermits(n int) AcquireOption {
 	return acquireOption(func(c *leaseConfig) { c.permits = n })
 }
 
+// WithAnySlot declares that the holder does not use [Lease.Slot], so that any permit serves it equally well. The nodes store this
+// declaration with the permit, and [Locker.ConfirmTicket] then accepts the permit during a quarantine. [Locker.Recover] keeps the
+// declaration if it is given this option too, but never adds it. Use the option for all permits of a holder label or for none.
+// Only programs in which several processes act for one holder, such as package gateway, need it. Default: off.
+func WithAnySlot() AcquireOption {
+	return acquireOption(func(c *leaseConfig) { c.anySlot = true })
+}
+
 // Slot returns the number of the lease's permit, from 0 to n-1; see [WithPermits]. No other valid lease on the name has the
 // same slot, so you can use the slot to assign n accounts, ports or worker numbers. It is 0 for an ordinary lock.
 func (l *Lease) Slot() int {

@@ -21,7 +21,8 @@ import (
 // lease, such as a release, do not affect the new one.
 //
 // With [WithPermits] it takes over the permit that is held under the label, so that a worker gets its number back. If the
-// label holds several permits, Recover takes the permit with the smallest number.
+// label holds several permits, Recover takes the permit with the smallest number. [WithStillHeld] has no effect then, because a
+// node in quarantine may have a permit that the label held earlier. If you know the permit, pass its [PermitName] instead.
 //
 // A process that still has the earlier lease notices at its next renewal, and may consider that lease valid until then. So
 // make sure that the process has stopped its work.
@@ -54,7 +55,10 @@ func (l *Locker) Recover(ctx context.Context, name string, opts ...AcquireOption
 	}
 	l.counters.attempts.Add(1)
 	c.cfg.kind.pin(l, c, lock)
-	claim, err := l.engine.TakeOver(ctx, c.lock, own.likelyValues(), own.left, newValue(c.Holder), l.claimParams(&c.Call, waiting.Try{}, c.list))
+	params := l.claimParams(&c.Call, waiting.Try{}, c.list)
+	params.StillHeld = params.StillHeld && c.cfg.permits == 1 // the caller asserts nothing about a permit that the search has chosen
+	value := newValue(c.Holder, c.AnySlot && own.haveAnySlotMark())
+	claim, err := l.engine.TakeOver(ctx, c.lock, own.likelyValues(), own.left, value, params)
 	if err != nil {
 		return nil, l.fromEngine(lock, err)
 	}
@@ -65,7 +69,8 @@ func (l *Locker) Recover(ctx context.Context, name string, opts ...AcquireOption
 // FindTicket returns a ticket for the lease on name that is held under the label holder (see [WithHolder]), and the longest
 // time that the lease can still last unless it is extended. Like [Locker.Recover], it is for owners with a fixed name, but
 // it does not change the lease: pass the ticket to [Locker.Resume]. Unlike [Locker.Status] it returns as soon as a majority
-// of the nodes has replied with the same lease.
+// of the nodes has replied with the same lease. That majority may include nodes in quarantine, so the lease and its time may be
+// outdated; see [Locker.ConfirmTicket].
 //
 // Errors: [ErrLost] if the lock is not held under this label; [*HeldError] if another client holds it; [ErrNoQuorum], also
 // if a failed Recover has left different leases of this label on the nodes (call Recover again to fix that), and as a

@@ -72,5 +72,10 @@ func (v *ownVotes) likelyValues() []string {
 	return values
 }
 
+// haveAnySlotMark reports whether all values with the label were acquired with [WithAnySlot].
+func (v *ownVotes) haveAnySlotMark() bool {
+	return !slices.ContainsFunc(v.values, func(value string) bool { return value != "" && !hasAnySlotMark(value) })
+}
+
 // found reports whether a majority of the nodes holds the lock under the caller's label.
 func (s search) found() bool { return s.err == nil && s.own.label.Outcome() == quorum.Reached }

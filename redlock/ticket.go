@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/redlock/internal/waiting"
@@ -64,14 +65,11 @@ func (l *Lease) Detach() (ticket string, err error) {
 // Errors: [ErrLost] if too few nodes still have the lease; [ErrNoQuorum], also as a [*QuarantineError] if the lease has a
 // quorum only together with nodes in quarantine (see [WithStillHeld]); [*ConfigError]; [ErrClosed]; the error of ctx.
 func (l *Locker) Resume(ctx context.Context, ticket string, opts ...AcquireOption) (*Lease, error) {
-	token, key, value, err := parseTicket(ticket)
+	token, key, value, err := l.parseOwnTicket(ticket)
 	if err != nil {
-		return nil, configError(err)
+		return nil, err
 	}
 	name := l.nameOf(key)
-	if l.keyOf(name) != key {
-		return nil, configError(fmt.Errorf("ticket is for %q, which is not in the namespace %q", key, l.cfg.namespace))
-	}
 	lock, _ := splitPermitName(name)
 	c, err := l.begin(ctx, lock, opts)
 	if err != nil {
@@ -81,15 +79,51 @@ func (l *Locker) Resume(ctx context.Context, ticket string, opts ...AcquireOptio
 	if err := c.cfg.checkTransfer(); err != nil {
 		return nil, err
 	}
-	if value == quorum.SharedValue { // older clients issue tickets even for locks held by readers
-		return nil, transferError("the ticket is for a shared lease")
-	}
 	c.cfg.kind.pin(l, c, name)
 	claim, err := l.engine.Resume(ctx, key, value, token, l.claimParams(&c.Call, waiting.Try{}, c.list))
 	if err != nil {
 		return nil, l.fromEngine(name, err)
 	}
 	return l.startLease(ctx, c, claim, origin{how: byResume, ticketToken: token})
+}
+
+// ConfirmTicket checks on nodes that are not in quarantine that the lease of a ticket is still held, and returns the longest time
+// that it can last unless it is extended. A ticket from [Locker.FindTicket] or [Locker.Status] needs that check before you
+// rely on its permit or its time. ConfirmTicket changes nothing. Only programs in which several processes act for one holder,
+// such as package gateway, need it.
+//
+// With [WithStillHeld], the caller asserts that the ticket's holder has some permit of the semaphore. A permit that was acquired
+// with [WithAnySlot] then passes during a quarantine too, if every node replies and none has another lease for that permit. left
+// is 0 in that case. Of the other options, only [WithTTL] has an effect: it determines how long the nodes have to reply.
+//
+// Errors: the same as for [Locker.Resume].
+func (l *Locker) ConfirmTicket(ctx context.Context, ticket string, opts ...AcquireOption) (left time.Duration, err error) {
+	_, key, value, err := l.parseOwnTicket(ticket)
+	if err != nil {
+		return 0, err
+	}
+	name, _ := splitPermitName(l.nameOf(key))
+	cfg, err := l.validateCall(ctx, name, opts)
+	if err != nil {
+		return 0, err
+	}
+	if left, err = l.engine.Confirm(ctx, key, value, cfg.stillHeld && hasAnySlotMark(value), nodeTimeout(cfg.ttl)); err != nil {
+		return 0, l.fromEngine(l.nameOf(key), err)
+	}
+	return left, nil
+}
+
+// parseOwnTicket is parseTicket for a ticket that this Locker can use. Its error is a [*ConfigError].
+func (l *Locker) parseOwnTicket(ticket string) (token uint64, key, value string, err error) {
+	switch token, key, value, err = parseTicket(ticket); {
+	case err != nil:
+		err = configError(err)
+	case l.keyOf(l.nameOf(key)) != key:
+		err = configError(fmt.Errorf("ticket is for %q, which is not in the namespace %q", key, l.cfg.namespace))
+	case value == quorum.SharedValue: // older clients issue tickets even for locks held by readers
+		err = transferError("the ticket is for a shared lease")
+	}
+	return token, key, value, err
 }
 
 // LatestToken asks the nodes for the greatest fencing token that has been issued for this lease. The result differs from
@@ -120,8 +154,8 @@ func (l *Lease) LatestToken(ctx context.Context) (token uint64, ok bool, err err
 //
 // Resume cannot check that itself: a server that has loaded a snapshot, or a new primary, may have missed the release, and the
 // lock may have another holder by now. Pass the option only on behalf of the holder, for example when the holder asks for a
-// renewal. The option also applies to [Locker.Recover] together with [WithoutToken]. It has no effect on other calls, or if the call
-// has to issue a new fencing token. Default: off.
+// renewal. The option also applies to [Locker.Recover] together with [WithoutToken], unless that call searches several permits,
+// and to [Locker.ConfirmTicket]. It has no effect on other calls, or if the call has to issue a new fencing token. Default: off.
 func WithStillHeld() AcquireOption {
 	return acquireOption(func(c *leaseConfig) { c.stillHeld = true })
 }

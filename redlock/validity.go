@@ -19,19 +19,22 @@ func (l *Lease) Valid() bool { return l.Remaining() > 0 }
 
 // Remaining returns for how long the lease is valid if it is not extended, and 0 once it has ended.
 func (l *Lease) Remaining() time.Duration {
-	now := l.locker.clock.Now()
-	if !now.Before(l.until()) {
+	for {
+		now := l.locker.clock.Now()
 		if l.expireIfDue(now) {
 			l.locker.sched.Update(l) // makes the scheduler remove the lease
 		}
-		return 0
+		l.mu.Lock()
+		isHeld, left := l.state == stateHeld, l.until().Sub(now)
+		l.mu.Unlock()
+		if !isHeld {
+			return 0
+		}
+		// Only a lease that has ended may return 0, or a renewal that arrives just now would make it valid again.
+		if left > 0 {
+			return left
+		}
 	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.state != stateHeld {
-		return 0
-	}
-	return max(l.until().Sub(now), 0)
 }
 
 // expireIfDue ends the lease as lost if its validity has run out, and reports the loss. It returns false if the lease is valid

@@ -7,6 +7,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/quorum"
+	"github.com/quorumlock/quorumlock/quorum/internal/rules"
 )
 
 // counters holds each key's fencing counter, and an upper bound (floor) for the counters that have expired. Callers pass in
@@ -89,11 +90,11 @@ func (c *counters) grant(op quorum.Op, kept bool, now clock.Instant) (uint64, er
 // raise raises the counter of the operation's key to at least its Token, and returns it.
 func (c *counters) raise(op quorum.Op, now clock.Instant) (uint64, error) {
 	c.rotate(op.MaxTTL, now)
-	value, known := c.get(op.Key, now)
-	if known && value >= op.Token {
+	stored, known := c.get(op.Key, now)
+	value := rules.RaisedCounter(stored, c.floor, op.Token)
+	if known && value == stored {
 		return value, nil
 	}
-	value = max(value, op.Token)
 	return value, c.put(op.Key, value, now)
 }
 

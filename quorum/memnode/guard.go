@@ -7,6 +7,7 @@ import (
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/internal/needs"
+	"github.com/quorumlock/quorumlock/quorum/internal/rules"
 )
 
 // A guard simulates the node's side of the restart guard: the identity of the current run of the server process, and the
@@ -102,8 +103,8 @@ func (s *store) executeGuardOp(op quorum.Op, now clock.Instant) quorum.Answer {
 	}
 	if o := op.Opening; op.Kind == quorum.Open && !state.Open {
 		g := &s.guard
-		if o.RunID != g.run || o.FirstAsked != time.Duration(g.firstAsked) ||
-			o.Wait > 0 && (o.Wait < s.counters.maxTTL || now.Sub(g.firstAsked) < o.Wait) {
+		process := rules.Process{Run: g.run, FirstAsked: state.FirstAsked, Now: time.Duration(now), MaxTTL: s.counters.maxTTL}
+		if !rules.MayOpen(false, process, rules.Proof{Run: o.RunID, FirstAsked: o.FirstAsked, Wait: o.Wait}) {
 			return quorum.Answer{Verdict: quorum.Quarantined, Guard: state}
 		}
 		g.open, g.forgot, g.seenOpen = g.run, false, true

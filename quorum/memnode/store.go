@@ -7,6 +7,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/quorum"
+	"github.com/quorumlock/quorumlock/quorum/internal/rules"
 )
 
 // A store is the node's memory. It has no clock of its own: callers pass the node's time.
@@ -170,7 +171,7 @@ func (s *store) change(c command, now clock.Instant) quorum.Answer {
 	}
 	switch {
 	case handed:
-		e = entry{value: c.Next, until: now.Add(c.TTL)}
+		e = entry{value: c.Next, until: now.Add(rules.Lifetime(rules.Op{Kind: rules.HandOver, Resumes: c.Resumes}, e.remaining(now), c.TTL))}
 		s.put(c.Op, e, now)
 	case c.Kind != quorum.Inspect && c.Kind != quorum.Raise:
 		e = s.atLeast(c.Op, e, now)

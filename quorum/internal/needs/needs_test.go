@@ -35,7 +35,7 @@ func TestOf_EachOperation(t *testing.T) {
 		"hello as a proof":           {quorum.Op{Kind: quorum.Hello, Confirmed: true}, no, yes, no},
 		"open":                       {quorum.Op{Kind: quorum.Open}, no, no, no},
 		"withdraw":                   {quorum.Op{Kind: quorum.Withdraw}, no, no, no},
-		"an unknown kind":            {quorum.Op{Kind: quorum.Withdraw + 1}, no, no, no},
+		"an unknown kind":            {quorum.Op{Kind: quorum.Withdraw + 1}, yes, yes, yes},
 	} {
 		t.Run(name, func(t *testing.T) {
 			want := rules.Needs{Replicas: tc.replicas, Deadline: tc.deadline}

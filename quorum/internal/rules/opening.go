@@ -127,6 +127,35 @@ func NeedsForce(reports []Report, i int, length time.Duration) bool {
 	return !r.Open && (r.Opened || (r.Forgot || inUse) && r.quarantineLeft(length) > 0)
 }
 
+// A Process is one run of a server, as the server itself knows it.
+type Process struct {
+	// Run is the run ID. FirstAsked is when the quarantine began, and Now is the time, both by the server's clock.
+	Run             string
+	FirstAsked, Now time.Duration
+	// MaxTTL is the longest MaxTTL that any client has reported to the server.
+	MaxTTL time.Duration
+}
+
+// A Proof is a client's reason to open a server.
+type Proof struct {
+	// Run and FirstAsked identify the quarantine on which the client has based its decision.
+	Run        string
+	FirstAsked time.Duration
+	// Wait is how long that quarantine must have lasted. 0 stands for the user's word that no lock is held, which is given by a
+	// bootstrap, or by a policy that exempts unused servers.
+	Wait time.Duration
+}
+
+// MayOpen reports whether a server ends its quarantine when a client asks for that. A proof holds only for the process, and the
+// quarantine, in which it began: any later process may have lost further locks. An observer, such as a diagnostic tool, has no
+// proof, because it knows neither the MaxTTL nor the policy of the clients that acquire locks.
+func MayOpen(byObserver bool, p Process, proof Proof) bool {
+	if byObserver || proof.Run != p.Run || proof.FirstAsked != p.FirstAsked {
+		return false
+	}
+	return proof.Wait == 0 || proof.Wait >= p.MaxTTL && p.Now-p.FirstAsked >= proof.Wait
+}
+
 // An Identity tells nodes apart: the run ID of the server's process, or "" if that is unknown, and the hash tag on a Cluster.
 type Identity struct{ Run, Tag string }
 

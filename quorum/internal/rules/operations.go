@@ -36,7 +36,7 @@ type Needs struct {
 }
 
 // operations is the table of operations. Op.Needs has the variants of these operations.
-var operations = [Withdraw + 1]Needs{
+var operations = [...]*Needs{
 	Acquire:  {OpenNode: true, Replicas: true, Deadline: true},
 	Heal:     {OpenNode: true, Replicas: true, Deadline: true},
 	HandOver: {OpenNode: true, Replicas: true, Deadline: true},
@@ -61,11 +61,17 @@ type Op struct {
 	Resumes, StillHeld bool
 }
 
-// Needs returns the conditions under which the reply to op counts.
-func (op Op) Needs() (n Needs) {
-	if op.Kind <= Withdraw {
-		n = operations[op.Kind]
+// IsKnown reports whether the table of operations has a row for the kind. Nodes execute no other operations.
+func (k Kind) IsKnown() bool {
+	return int(k) < len(operations) && operations[k] != nil
+}
+
+// Needs returns the conditions under which the reply to op counts. An unknown kind gets all conditions.
+func (op Op) Needs() Needs {
+	if !op.Kind.IsKnown() {
+		return Needs{OpenNode: true, Replicas: true, Deadline: true}
 	}
+	n := *operations[op.Kind]
 	if op.Keeps || op.Confirmed {
 		n.Replicas = true
 	}
@@ -77,7 +83,3 @@ func (op Op) Needs() (n Needs) {
 	}
 	return n
 }
-
-// MayAssertStillHeld reports whether a client that takes over a value may set [Op.StillHeld]. Its assertion covers the key, but
-// not the fencing counter, which may be stale on a node in quarantine. So it must not need a new token.
-func MayAssertStillHeld(needsToken bool) bool { return !needsToken }

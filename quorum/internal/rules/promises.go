@@ -65,7 +65,7 @@ func (e *Evidence) Record(q Request, r Reply, from Source, ttl, grace time.Durat
 			return
 		}
 		counted := q.Lifetime - grace
-		if q.Kind == HandOver { // a takeover may set a longer expiry to protect the previous holder
+		if q.Kind == Acquire || q.Kind == HandOver || q.Resumes { // a claim's first request may cover a hold, or the previous holder
 			counted = min(counted, ttl)
 		}
 		until, promise, lost := from.Drift.Deadline(q.Sent, counted), nodeclock.Unaffected, time.Duration(0)

@@ -59,9 +59,3 @@ func TestLatestToken_NeedsSameCounterOnMajorityThatHoldsValue(t *testing.T) {
 		}
 	}
 }
-
-func TestMayAssertStillHeld_OnlyWithoutNewToken(t *testing.T) {
-	if !MayAssertStillHeld(false) || MayAssertStillHeld(true) {
-		t.Error("want true without a new token, and false with one")
-	}
-}

@@ -29,8 +29,8 @@ type Check struct {
 }
 
 const (
-	// trialTTL is the TTL of the lock that Run acquires on each node, and renews and releases in the same batch. It is shorter
-	// than any client's MaxTTL, because a node raises its stored MaxTTL to the TTL of a lock with a token.
+	// trialTTL is the TTL of the lock that Run acquires on each node, and renews and releases in the same batch. A node raises
+	// its stored MaxTTL to the TTL of a lock with a token, except for this shortest TTL.
 	trialTTL = time.Millisecond
 	// sampleInterval is the time between two samples of the nodes' clocks.
 	sampleInterval = 50 * time.Millisecond

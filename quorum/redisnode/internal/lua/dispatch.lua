@@ -23,7 +23,7 @@
 --   kind     acquire, heal, release, extend, handover, inspect, raise, withdraw, or one of the kinds in shared.lua
 --   options  four characters, each a letter or "-":
 --              w  the operation has a waiter (waiters.lua)
---              t  announce the outcome to waiters (waiters.lua)
+--              t  announce the outcome to waiters (waiters.lua); k in this place keeps a later expiry (handover.lua)
 --              n  return a fencing token (tokens.lua)
 --              g  refuse while the server is in quarantine; i in this place also checks the run_id (quarantine.lua)
 --   ttl      milliseconds; see the file of the operation
@@ -59,6 +59,7 @@ local AS_REQUESTED = -5
 
 local OPTION_OFF = string.byte('-')
 local OPTION_ANNOUNCE = string.byte('t')
+local OPTION_KEEP = string.byte('k')
 local PLAIN_RELEASE = string.byte('/')
 local FIRST_PARAMS = string.byte('0')
 local COUNT_ZERO = string.byte('/')
@@ -192,7 +193,7 @@ for i = firstPending, count do
       end
       local op = {
         kind = kind, key = key, value = value, ttl = ttl, newValue = newValue, waiter = waiter, waited = waited,
-        hint = hint, announce = announceOption ~= OPTION_OFF,
+        hint = hint, announce = announceOption == OPTION_ANNOUNCE, keeps = announceOption == OPTION_KEEP,
       }
       reply = execute(op, counterTTL, applied, token)
       --@insert forget-cached-reads

@@ -8,9 +8,9 @@
 -- ARGV[2]  the number of nodes that the client is configured with
 -- ARGV[3]  the client's MaxTTL in milliseconds
 -- ARGV[4]  any of these letters:
---            t  trust persistence: the server keeps all data across a restart, and stays open for votes
+--            t  trust persistence: a server that has restarted from its append-only file stays open for votes
 --            o  the client has seen the server open
---            l  the client is an observer: do not store its fleet size and MaxTTL
+--            l  the client is an observer: do not store its fleet size and MaxTTL, ignore its t, and never open the server
 -- Additional arguments to open the server:
 -- ARGV[5]  run, from the earlier reply on which the client has based its decision
 -- ARGV[6]  born, from the same reply
@@ -37,7 +37,9 @@
 --   born    microsecond of the first call in that process, or of the first call after the data was lost
 --   open    run_id of the process that was last opened for votes; a process votes only if this is its own run_id. The field
 --           is set to 0 when the script runs in another process. That keeps the first process from voting if it gets this
---           hash back later, since the other process may have granted locks meanwhile
+--           hash back later, since the other process may have granted locks meanwhile. If an observer is the first to
+--           call after a restart from the append-only file, the field is set to kept:<run_id> instead. The policy of the first
+--           client that acquires locks then decides between run_id and 0
 --   line    master_replid2 from INFO, which changes when the process has replicated another server and is a master again
 --   forgot  exists if a client has seen the server open, and the server has lost its data since
 --   cfg, cfg:<namespace>  number of nodes of a fleet; 0 if the server was removed from the fleet
@@ -73,34 +75,34 @@ end
 if size and size ~= ARGV[2] then
   return {tonumber(size)}
 end
-local trusts, knew, looks = string.find(ARGV[4], 't'), string.find(ARGV[4], 'o'), string.find(ARGV[4], 'l')
+local knew, looks = string.find(ARGV[4], 'o'), string.find(ARGV[4], 'l')
+
+-- A new master_replid2 means that the data was replaced. The exception is all zeros: Redis resets the ID when a server gets
+-- its first replica, and the data stays the same.
+local replaced = before == run and known[10] and known[10] ~= line and string.find(line, '[^0]')
+local isNew, undecided = before ~= run or replaced, 'kept:' .. run
+-- kept is true if the server may have all its data, and no client has yet decided whether to rely on that.
+local kept = open == undecided and not isNew
+if before and before ~= run and (open == before or open == 'kept:' .. before) then
+  kept = string.find(call('INFO', 'persistence'), 'aof_enabled:1')
+end
+local trusted = kept and not looks and string.find(ARGV[4], 't')
 
 -- Ending a quarantine needs HDEL. This no-op makes a client that may not use it fail now, instead of waiting forever.
-if open ~= run and not looks and not (trusts and open and open == before) then
+if open ~= run and not looks and not trusted then
   call('HDEL', META, '')
 end
 
 if not size and not looks then
   call('HSET', META, ARGV[1], ARGV[2])
 end
--- A new master_replid2 means that the data was replaced. The exception is all zeros: Redis resets the ID when a server gets
--- its first replica, and the data stays the same.
-local replaced = before == run and known[10] and known[10] ~= line and string.find(line, '[^0]')
-if before ~= run or replaced then
-  if trusts and not replaced and before and open == before then
-    open = run
-    call('HSET', META, 'run', run, 'open', open)
-  else
-    born = micros
-    call('HSET', META, 'run', run, 'born', format('%.0f', born))
-    if open then
-      open = '0'
-      call('HSET', META, 'open', open)
-    end
-  end
-elseif born > micros or not known[2] then
+if isNew and not trusted or born > micros or not known[2] then
   born = micros
-  call('HSET', META, 'born', format('%.0f', born))
+  call('HSET', META, 'run', run, 'born', format('%.0f', born))
+end
+if open and (isNew or kept and not looks) then
+  open = trusted and run or kept and looks and undecided or '0'
+  call('HSET', META, 'run', run, 'open', open)
 end
 if known[10] ~= line then
   call('HSET', META, 'line', line)
@@ -122,7 +124,8 @@ if longest > tmax and not looks then
     'cur', '0', 'prev', '0', 'floor', format('%.0f', floor))
 end
 
-if ARGV[5] == run and open ~= run and whole(ARGV[6]) == born then
+-- This condition mirrors rules.MayOpen.
+if not looks and ARGV[5] == run and open ~= run and whole(ARGV[6]) == born then
   local wait = whole(ARGV[7])
   if wait == 0 or wait >= 1000 * tmax and micros - born >= wait then
     open, forgot, floor = run, false, max(floor, whole(ARGV[8]))

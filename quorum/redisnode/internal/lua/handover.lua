@@ -4,6 +4,8 @@
 -- Key        the lock key
 -- Arguments  value, of the current holder; newValue, of the next holder; ttl in milliseconds, positive; limit
 -- Options    w  remove the next holder's waiter from the key's wait queue
+--            k  a takeover: keep the key's expiry if that is later, because the previous holder relies on it. This mirrors
+--               rules.Lifetime
 --            n  return a fencing token. If no token can be issued, the operation fails and leaves the key unchanged
 --            g  refuse in quarantine (also i)
 -- Replies    ms, {ms, 1} or {ms, 0|1, token} if the key holds newValue; FREE if it does not exist; {pttl, holder} if it
@@ -23,7 +25,8 @@ if kind == 'handover' then
   if isRetry then
     msLeft = extendTTL(key, ttl)
   else
-    call('SET', key, op.newValue, 'PX', ttl)
+    msLeft = op.keeps and math.max(msLeft, call('PTTL', key)) or msLeft
+    call('SET', key, op.newValue, 'PX', string.format('%.0f', msLeft))
   end
   return held(msLeft, waitQueue('leave', key, op.waiter, false), token)
 end

@@ -4,9 +4,12 @@
 -- as the token. The hint is the client's proposal, in microseconds since 1970. Servers that accept the same hint issue the
 -- same token, which saves the client a round trip.
 --
--- Kind       raise: lift the counter to at least the given token, if the key holds the value. It never lowers a counter
+-- Kind       raise: lift the counter to at least the given token, if the key holds the value. It never lowers a counter.
+--            The token READ_COUNTERS lifts the counter to floor, as in rules.RaisedCounter
 -- Arguments  value; the token, in the place of the hint
--- Replies    {ms, 0, counter}; FREE if the key does not exist; {pttl, holder} if it holds another value
+-- Options    g  refuse in quarantine (also i)
+-- Replies    {ms, 0, counter}; FREE if the key does not exist; {pttl, holder} if it holds another value; the refusals of
+--            quarantine.lua
 --
 -- Keys, after PREFIX:
 --   token:<key>  the counter, in digits. It expires 2 * tmax after it was last raised
@@ -23,6 +26,9 @@
 
 local COUNTER_PREFIX = PREFIX .. 'token:'
 local MAX_HINT_LEAD_MICROS = 1000000
+local READ_COUNTERS = 1
+-- A lock of a millisecond is never valid, so such a MaxTTL comes from the trial of a diagnostic tool. It is not stored.
+local TRIAL_MAX_TTL = 1
 
 --@section setup
 -- The fast path accepts a hint only if hintFloor < hint <= hintCeiling, because META_KEY then needs no update.
@@ -118,14 +124,14 @@ local function loadTokens(counterTTL)
     atLeast = atLeast and parseInteger(atLeast, 'the token')
     local n = call('GET', counter)
     n = n and parseInteger(n, counter)
-    if n and alreadyHeld and n >= (atLeast or 0) then
+    if n and alreadyHeld and atLeast ~= READ_COUNTERS and n >= (atLeast or 0) then
       return format('%.0f', n)
     end
     if not tmax then
       readBounds()
     end
     if atLeast then
-      n = max(n or floor, atLeast)
+      n = max(n or floor, atLeast == READ_COUNTERS and floor or 0, atLeast)
     else
       n = max(n or 0, floor)
       n = max(n + 1, min(parseInteger(hint, 'the hint'), micros + MAX_HINT_LEAD_MICROS))
@@ -136,9 +142,9 @@ local function loadTokens(counterTTL)
     if n > cur then
       local step = min(1000000, 125 * tmax) -- in microseconds: a second, or an eighth of tmax
       cur = min(math.ceil(n / step) * step, 2^53 - 1)
-      call('HSET', META_KEY, 'tmax', format('%.0f', tmax), 'period', format('%.0f', period),
-        'cur', format('%.0f', cur), 'prev', format('%.0f', prev), 'floor', format('%.0f', floor))
-      if tmax > storedTmax then
+      local periods = tmax > TRIAL_MAX_TTL and {'tmax', format('%.0f', tmax), 'period', format('%.0f', period)} or {}
+      call('HSET', META_KEY, 'cur', format('%.0f', cur), 'prev', format('%.0f', prev), 'floor', format('%.0f', floor), unpack(periods))
+      if tmax > max(storedTmax, TRIAL_MAX_TTL) then
         raisedFrom, storedTmax = storedTmax, tmax
       end
     end

@@ -52,6 +52,7 @@ const (
 	withToken                      // the operation requests a fencing token
 	withGuard                      // the server refuses the operation while in quarantine
 	withEachVote                   // the server also checks its run_id with INFO
+	withKeep                       // the hand-over is a takeover, which keeps a later expiry
 )
 
 func (r request) params() opParams {
@@ -61,7 +62,7 @@ func (r request) params() opParams {
 	case quorum.Withdraw:
 		return opParams{kind: r.op.Kind, flags: withWaiter}
 	case quorum.Raise:
-		return opParams{kind: r.op.Kind, flags: withToken}
+		return opParams{kind: r.op.Kind, flags: withToken | r.flags()}
 	}
 	return opParams{kind: r.op.Kind, shared: r.op.Shared, flags: r.flags(), ttl: Milliseconds(r.op.TTL), limit: r.limit}
 }
@@ -82,6 +83,9 @@ func (r request) flags() (f flags) {
 	if f&withWaiter != 0 && op.Announce {
 		f |= withAnnounce
 	}
+	if op.Kind == quorum.HandOver && op.Resumes {
+		f |= withKeep
+	}
 	if needs.Of(op).OpenNode {
 		if f |= withGuard; op.Guard.EachVote {
 			f |= withEachVote
@@ -91,12 +95,13 @@ func (r request) flags() (f flags) {
 }
 
 // options maps each combination of flags to the script's options argument: four characters, each a letter or a dash.
-var options = func() (all [2 * withEachVote]string) {
+var options = func() (all [2 * withKeep]string) {
+	places := []int{0, 1, 2, 3, 3, 1} // i takes the place of g, and k that of t
 	for f := range all {
 		text := []byte("----")
-		for bit, letter := range []byte("wtngi") {
+		for bit, letter := range []byte("wtngik") {
 			if f>>bit&1 == 1 {
-				text[min(bit, len(text)-1)] = letter // i (withEachVote) takes the place of g (withGuard)
+				text[places[bit]] = letter
 			}
 		}
 		all[f] = string(text)

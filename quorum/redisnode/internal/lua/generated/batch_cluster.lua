@@ -62,14 +62,14 @@ local counter = 'redlock:{locks}:token:' .. key
 atLeast = atLeast and parseInteger(atLeast, 'the token')
 local n = call('GET', counter)
 n = n and parseInteger(n, counter)
-if n and alreadyHeld and n >= (atLeast or 0) then
+if n and alreadyHeld and atLeast ~= (1) and n >= (atLeast or 0) then
 return format('%.0f', n)
 end
 if not tmax then
 readBounds()
 end
 if atLeast then
-n = max(n or floor, atLeast)
+n = max(n or floor, atLeast == (1) and floor or 0, atLeast)
 else
 n = max(n or 0, floor)
 n = max(n + 1, min(parseInteger(hint, 'the hint'), micros + (1000000)))
@@ -80,9 +80,9 @@ end
 if n > cur then
 local step = min(1000000, 125 * tmax)
 cur = min(math.ceil(n / step) * step, 2^53 - 1)
-call('HSET', 'redlock:{locks}:meta', 'tmax', format('%.0f', tmax), 'period', format('%.0f', period),
-'cur', format('%.0f', cur), 'prev', format('%.0f', prev), 'floor', format('%.0f', floor))
-if tmax > storedTmax then
+local periods = tmax > (1) and {'tmax', format('%.0f', tmax), 'period', format('%.0f', period)} or {}
+call('HSET', 'redlock:{locks}:meta', 'cur', format('%.0f', cur), 'prev', format('%.0f', prev), 'floor', format('%.0f', floor), unpack(periods))
+if tmax > max(storedTmax, (1)) then
 raisedFrom, storedTmax = storedTmax, tmax
 end
 end
@@ -311,7 +311,8 @@ token = op.hint and issueToken(key, op.hint, isRetry)
 if isRetry then
 msLeft = extendTTL(key, ttl)
 else
-call('SET', key, op.newValue, 'PX', ttl)
+msLeft = op.keeps and math.max(msLeft, call('PTTL', key)) or msLeft
+call('SET', key, op.newValue, 'PX', string.format('%.0f', msLeft))
 end
 return held(msLeft, waitQueue('leave', key, op.waiter, false), token)
 end
@@ -640,7 +641,7 @@ execute, checkQuarantine = loadGeneralPath(result)
 end
 local op = {
 kind = kind, key = key, value = value, ttl = ttl, newValue = newValue, waiter = waiter, waited = waited,
-hint = hint, announce = announceOption ~= 45,
+hint = hint, announce = announceOption == 116, keeps = announceOption == 107,
 }
 reply = execute(op, counterTTL, applied, token)
 -- dispatch.lua: forget-cached-reads

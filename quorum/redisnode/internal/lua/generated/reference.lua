@@ -30,7 +30,7 @@ local PREFIX = 'redlock:'
 --   kind     acquire, heal, release, extend, handover, inspect, raise, withdraw, or one of the kinds in shared.lua
 --   options  four characters, each a letter or "-":
 --              w  the operation has a waiter (waiters.lua)
---              t  announce the outcome to waiters (waiters.lua)
+--              t  announce the outcome to waiters (waiters.lua); k in this place keeps a later expiry (handover.lua)
 --              n  return a fencing token (tokens.lua)
 --              g  refuse while the server is in quarantine; i in this place also checks the run_id (quarantine.lua)
 --   ttl      milliseconds; see the file of the operation
@@ -66,6 +66,7 @@ local AS_REQUESTED = -5
 
 local OPTION_OFF = string.byte('-')
 local OPTION_ANNOUNCE = string.byte('t')
+local OPTION_KEEP = string.byte('k')
 local PLAIN_RELEASE = string.byte('/')
 local FIRST_PARAMS = string.byte('0')
 local COUNT_ZERO = string.byte('/')
@@ -108,6 +109,8 @@ local META_KEY = PREFIX .. 'meta'
 -- Key        the lock key
 -- Arguments  value, of the current holder; newValue, of the next holder; ttl in milliseconds, positive; limit
 -- Options    w  remove the next holder's waiter from the key's wait queue
+--            k  a takeover: keep the key's expiry if that is later, because the previous holder relies on it. This mirrors
+--               rules.Lifetime
 --            n  return a fencing token. If no token can be issued, the operation fails and leaves the key unchanged
 --            g  refuse in quarantine (also i)
 -- Replies    ms, {ms, 1} or {ms, 0|1, token} if the key holds newValue; FREE if it does not exist; {pttl, holder} if it
@@ -217,9 +220,12 @@ local MAX_PRUNED_READERS = 16
 -- as the token. The hint is the client's proposal, in microseconds since 1970. Servers that accept the same hint issue the
 -- same token, which saves the client a round trip.
 --
--- Kind       raise: lift the counter to at least the given token, if the key holds the value. It never lowers a counter
+-- Kind       raise: lift the counter to at least the given token, if the key holds the value. It never lowers a counter.
+--            The token READ_COUNTERS lifts the counter to floor, as in rules.RaisedCounter
 -- Arguments  value; the token, in the place of the hint
--- Replies    {ms, 0, counter}; FREE if the key does not exist; {pttl, holder} if it holds another value
+-- Options    g  refuse in quarantine (also i)
+-- Replies    {ms, 0, counter}; FREE if the key does not exist; {pttl, holder} if it holds another value; the refusals of
+--            quarantine.lua
 --
 -- Keys, after PREFIX:
 --   token:<key>  the counter, in digits. It expires 2 * tmax after it was last raised
@@ -236,6 +242,9 @@ local MAX_PRUNED_READERS = 16
 
 local COUNTER_PREFIX = PREFIX .. 'token:'
 local MAX_HINT_LEAD_MICROS = 1000000
+local READ_COUNTERS = 1
+-- A lock of a millisecond is never valid, so such a MaxTTL comes from the trial of a diagnostic tool. It is not stored.
+local TRIAL_MAX_TTL = 1
 
 -- waiters.lua: keep a wait queue for each lock key, and notify waiters through Pub/Sub.
 --
@@ -352,14 +361,14 @@ local function loadGeneralPath(now)
       atLeast = atLeast and parseInteger(atLeast, 'the token')
       local n = call('GET', counter)
       n = n and parseInteger(n, counter)
-      if n and alreadyHeld and n >= (atLeast or 0) then
+      if n and alreadyHeld and atLeast ~= READ_COUNTERS and n >= (atLeast or 0) then
         return format('%.0f', n)
       end
       if not tmax then
         readBounds()
       end
       if atLeast then
-        n = max(n or floor, atLeast)
+        n = max(n or floor, atLeast == READ_COUNTERS and floor or 0, atLeast)
       else
         n = max(n or 0, floor)
         n = max(n + 1, min(parseInteger(hint, 'the hint'), micros + MAX_HINT_LEAD_MICROS))
@@ -370,9 +379,9 @@ local function loadGeneralPath(now)
       if n > cur then
         local step = min(1000000, 125 * tmax) -- in microseconds: a second, or an eighth of tmax
         cur = min(math.ceil(n / step) * step, 2^53 - 1)
-        call('HSET', META_KEY, 'tmax', format('%.0f', tmax), 'period', format('%.0f', period),
-          'cur', format('%.0f', cur), 'prev', format('%.0f', prev), 'floor', format('%.0f', floor))
-        if tmax > storedTmax then
+        local periods = tmax > TRIAL_MAX_TTL and {'tmax', format('%.0f', tmax), 'period', format('%.0f', period)} or {}
+        call('HSET', META_KEY, 'cur', format('%.0f', cur), 'prev', format('%.0f', prev), 'floor', format('%.0f', floor), unpack(periods))
+        if tmax > max(storedTmax, TRIAL_MAX_TTL) then
           raisedFrom, storedTmax = storedTmax, tmax
         end
       end
@@ -640,7 +649,8 @@ local function loadGeneralPath(now)
       if isRetry then
         msLeft = extendTTL(key, ttl)
       else
-        call('SET', key, op.newValue, 'PX', ttl)
+        msLeft = op.keeps and math.max(msLeft, call('PTTL', key)) or msLeft
+        call('SET', key, op.newValue, 'PX', string.format('%.0f', msLeft))
       end
       return held(msLeft, waitQueue('leave', key, op.waiter, false), token)
     end
@@ -898,7 +908,7 @@ for i = firstPending, count do
       end
       local op = {
         kind = kind, key = key, value = value, ttl = ttl, newValue = newValue, waiter = waiter, waited = waited,
-        hint = hint, announce = announceOption ~= OPTION_OFF,
+        hint = hint, announce = announceOption == OPTION_ANNOUNCE, keeps = announceOption == OPTION_KEEP,
       }
       reply = execute(op, counterTTL, applied, token)
     end
