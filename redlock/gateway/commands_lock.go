@@ -27,14 +27,14 @@ var lockCommands = []command{
 				case "PERMITS":
 					r.Permits = a.permits()
 				case "SLOT":
-					r.slot = true
+					r.Slot = true
 				case "SHARED":
 					r.Shared = true
 				default:
 					a.refuse(errSyntax)
 				}
 			}
-			if r.Shared && (r.token || r.slot || r.Permits > 0) {
+			if r.Shared && (r.token || r.Slot || r.Permits > 0) {
 				a.refuse("ERR SHARED cannot be combined with TOKEN, PERMITS or SLOT")
 			}
 			return func(c *conn) (resp.Value, error) { return c.acquire(r) }
@@ -121,8 +121,8 @@ func tokenReply(token uint64) resp.Value {
 // An acquireCommand holds the parsed arguments of LOCK.ACQUIRE.
 type acquireCommand struct {
 	locks.Request
-	// token and slot add the fencing token and the permit's number, respectively, to the reply.
-	token, slot bool
+	// token adds the fencing token to the reply.
+	token bool
 }
 
 // reply returns the reply to the command. lease is nil if another owner holds the lock.
@@ -132,11 +132,11 @@ func (r acquireCommand) reply(lease *redlock.Lease) resp.Value {
 		acquired, token, slot = resp.Int(1), tokenReply(lease.Token()), resp.Int(lease.Slot())
 	}
 	switch {
-	case r.token && r.slot:
+	case r.token && r.Slot:
 		return resp.Array{acquired, token, slot}
 	case r.token:
 		return resp.Array{acquired, token}
-	case r.slot:
+	case r.Slot:
 		return resp.Array{acquired, slot}
 	}
 	return acquired

@@ -19,6 +19,8 @@ type Request struct {
 	Wait time.Duration
 	// Renew makes the gateway renew the lease until [Manager.ConnectionEnded] is called.
 	Renew bool
+	// Slot means that the client learns which permit it gets.
+	Slot bool
 }
 
 const (
@@ -45,7 +47,7 @@ func (m *Manager) AcquireWaiting(ctx context.Context, r Request, gone func() boo
 		m.releaseInBackground(lease)
 		return nil, context.Cause(ctx)
 	case err == nil:
-		m.remember(lease, r.Label)
+		m.remember(lease, r.Label, r.Renew)
 		return lease, nil
 	case ctx.Err() != nil:
 		return nil, context.Cause(ctx)
@@ -62,6 +64,9 @@ func (r Request) options() []redlock.AcquireOption {
 	opts := leaseOptions(redlock.WithTTL(r.TTL), redlock.WithHolder(r.Label), redlock.WithPermits(max(r.Permits, 1)))
 	if r.Shared {
 		opts = append(opts, redlock.WithShared())
+	}
+	if r.Permits > 1 && !r.Slot {
+		opts = append(opts, redlock.WithAnySlot())
 	}
 	if !r.Renew {
 		opts = append(opts, redlock.WithoutRenewal())
@@ -148,7 +153,7 @@ func (m *Manager) acquireFree(ctx context.Context, r Request, limit time.Duratio
 	lease, err := m.acquireUnlessHeld(ctx, r, limit)
 	switch {
 	case err == nil:
-		m.remember(lease, r.Label)
+		m.remember(lease, r.Label, r.Renew)
 	case ctx.Err() != nil: // err may include a split vote, which must not be reported as a held lock
 		err = context.Cause(ctx)
 	}
@@ -178,7 +183,7 @@ func (m *Manager) acquireUnlessHeld(ctx context.Context, r Request, limit time.D
 func (m *Manager) recoverOwn(ctx context.Context, r Request) (*redlock.Lease, error) {
 	lease, err := m.locker.Recover(ctx, r.Name, r.options()...)
 	if err == nil {
-		m.remember(lease, r.Label)
+		m.remember(lease, r.Label, r.Renew)
 	}
 	return lease, err
 }

@@ -113,7 +113,7 @@ func (m *Manager) takeOnce(ctx context.Context, t TakeRequest, limit time.Durati
 		return nil, errSlowNodes
 	}
 	for _, lease := range leases {
-		m.remember(lease, label)
+		m.remember(lease, label, false)
 	}
 	return leases, nil
 }

@@ -37,9 +37,10 @@ type TTLChange struct {
 // Each extension replaces the lock's value on the nodes. Otherwise an earlier request to shorten the lock, delayed at a
 // slow node, could take effect there after the extension and make the lock expire early.
 //
-// Holders must be able to renew during a quarantine. On independent nodes, a renewal that a quarantine refuses is therefore
-// repeated with [redlock.WithStillHeld]. It still replaces the value, but gets no token and does not shorten the lock. With
-// replicated groups every renewal keeps the value, and SetTTL never shortens a lock.
+// Holders must be able to renew during a quarantine. A renewal that a quarantine refuses is therefore repeated with
+// [redlock.WithStillHeld]. It still replaces the value, but gets no token and does not shorten the lock. Adding to the remaining
+// time is refused, because the nodes may have lost the latest extension. With replicated groups, a renewal keeps the value outside
+// of a quarantine, and SetTTL never shortens a lock.
 func (m *Manager) SetTTL(ctx context.Context, k TTLChange) (has bool, err error) {
 	if has, err := m.HoldsAll(ctx, k.Names, k.Label); !has {
 		return false, err
@@ -87,7 +88,7 @@ func (m *Manager) HoldsAll(ctx context.Context, names []string, label string) (b
 // setOneTTL applies k to one lock.
 func (m *Manager) setOneTTL(ctx context.Context, name string, k TTLChange) (has bool, err error) {
 	has, err = m.retrySetTTL(ctx, name, k)
-	if isQuarantine(err) && k.Renewal && !m.keepsValue(k) {
+	if isQuarantine(err) && k.Renewal && !k.Add && !m.keepsValue(k) {
 		k.inQuarantine, k.MayShorten = true, false
 		return m.retrySetTTL(ctx, name, k)
 	}
@@ -130,10 +131,17 @@ func (m *Manager) trySetTTL(ctx context.Context, name string, k TTLChange) (bool
 	if err != nil {
 		return false, err
 	}
+	if k.Add {
+		if left, err = m.locker.ConfirmTicket(ctx, ticket); notOwner(err) {
+			return false, errSplit // another gateway has just replaced the value, so look again
+		} else if err != nil {
+			return false, err
+		}
+	}
 	left -= m.locker.Grace() // the owner cannot rely on that part
 	ttl := k.TTL
 	if k.Add {
-		ttl += ClientTTL(max(left, m.promised(name, k)))
+		ttl += ClientTTL(left)
 		if _, refusal := ExpiryOf(ttl.Milliseconds(), time.Millisecond, layer.LongestTTL(m.locker), addLess); refusal != "" {
 			return false, refusal
 		}
@@ -156,33 +164,17 @@ func (m *Manager) trySetTTL(ctx context.Context, name string, k TTLChange) (bool
 	return err == nil, err
 }
 
-// promised returns how long the owner may rely on the lock according to the cached lease, or 0. Nodes in quarantine may have
-// lost the latest extension, and report less. Otherwise only the nodes count, because another gateway may have shortened the lock.
-func (m *Manager) promised(name string, k TTLChange) time.Duration {
-	if entry := m.find(name, k.Label); entry != nil && (k.inQuarantine || m.keepsValue(k)) {
-		return entry.lease.Remaining()
-	}
-	return 0
-}
-
 // replace replaces the owner's lease by a lease with a new value, which the nodes keep for at least ttl, and then calls finish
-// with the new lease. During a quarantine that lease has no token. It is then not cached, since the cache orders leases by
-// their fencing tokens.
+// with the new lease.
 func (m *Manager) replace(ctx context.Context, name string, k TTLChange, ttl time.Duration, finish func(*redlock.Lease) error) error {
-	opts := compatOptions(k.Label, ttl)
 	if k.inQuarantine {
-		opts = append(opts, redlock.WithStillHeld(), redlock.WithoutToken())
+		return m.renewInQuarantine(ctx, OwnedLock{Name: name, Label: k.Label}, ttl, finish)
 	}
-	lease, err := m.locker.Recover(ctx, name, opts...)
+	lease, err := m.locker.Recover(ctx, name, compatOptions(k.Label, ttl)...)
 	if err != nil {
 		return err
 	}
-	if k.inQuarantine {
-		m.forget(OwnedLock{Name: name, Label: k.Label})
-		defer lease.Detach() //nolint:errcheck // fails only if the lease is already lost
-	} else {
-		m.remember(lease, k.Label)
-	}
+	m.remember(lease, k.Label, false)
 	return finish(lease)
 }
 

@@ -27,7 +27,9 @@
 //
 // After a restart or a failover, a node is in quarantine, and its keys may be stale copies of leases that were released or
 // have expired. The Manager passes [redlock.WithStillHeld] only for requests to renew or to release a lock. For an acquisition
-// or a query, the option would turn a stale key into a second holder, so the Manager never passes it there.
+// or a query, the option would turn a stale key into a second holder, so the Manager never passes it there. A client names only
+// its lock and its owner. Which value, which permit and how much time the owner has is known only once
+// [redlock.Locker.ConfirmTicket] has confirmed it, even if the lease is cached.
 //
 // # Limits
 //

@@ -1,9 +1,12 @@
 package locks
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/quorumlock/quorumlock/redlock"
 )
@@ -31,47 +34,88 @@ func (m *Manager) StatusFor(ctx context.Context, name, label string) (s redlock.
 	return s, false, err
 }
 
-// renew extends the owner's lease to ttl without changing its value, and then calls finish with the lease. It reports whether
-// the owner holds the lock. Call renew only if the holder itself asks for a renewal: renew also works during a
-// quarantine, when the key on the nodes may be a stale copy.
+// renew extends the owner's lease to ttl, and then calls finish with the lease. It reports whether the owner holds the lock. Call
+// renew only if the holder itself asks for a renewal: renew also works during a quarantine, when the key on the nodes may be a
+// stale copy.
 func (m *Manager) renew(ctx context.Context, o OwnedLock, ttl time.Duration, finish func(*redlock.Lease) error) (bool, error) {
-	if entry := m.find(o.Name, o.Label); entry != nil {
-		err := entry.lease.ExtendFor(ctx, ttl)
-		if err == nil {
-			err = finish(entry.lease)
-		}
-		if err == nil || !isLostOrReleased(err) {
-			return err == nil, err
-		}
-		m.remove(entry)
+	lease, err := m.extendCached(ctx, o, ttl)
+	if lease == nil && err == nil {
+		lease, err = m.adopt(ctx, o, ttl)
 	}
-	lease, err := m.adopt(ctx, o, ttl)
-	if isQuarantine(err) {
-		return m.renewInQuarantine(ctx, o, ttl, finish)
-	}
-	if lease != nil {
+	switch {
+	case isQuarantine(err):
+		_, err = m.withKeyedMutex(ctx, o.Name, func() (*redlock.Lease, error) { return nil, m.renewInQuarantine(ctx, o, ttl, finish) })
+	case lease == nil:
+		return false, err
+	default:
 		err = finish(lease)
-	}
-	return lease != nil && err == nil, err
-}
-
-// renewInQuarantine is renew for a lease that is not cached, while too many nodes are in quarantine. Their token
-// counters may be stale, so the lease is resumed without a token. The resumed lease is not cached either, since the cache
-// orders leases by their fencing tokens.
-func (m *Manager) renewInQuarantine(
-	ctx context.Context, o OwnedLock, ttl time.Duration, finish func(*redlock.Lease) error,
-) (bool, error) {
-	lease, err := m.withKeyedMutex(ctx, o.Name, func() (*redlock.Lease, error) {
-		return m.resume(ctx, o, ttl, neverLate, redlock.WithStillHeld(), redlock.WithoutToken())
-	})
-	if err == nil {
-		err = finish(lease)
-		_, _ = lease.Detach() // fails only if the lease is already lost
 	}
 	if notOwner(err) {
 		return false, nil
 	}
 	return err == nil, err
+}
+
+// extendCached extends and returns the owner's cached lease. It returns nil and no error if no such lease is held.
+//
+// The owner may have released that lease through another gateway, and may hold the lock again with another value or permit. A node
+// in quarantine can have a stale copy of the cached lease, so open nodes have to confirm the lease.
+func (m *Manager) extendCached(ctx context.Context, o OwnedLock, ttl time.Duration) (*redlock.Lease, error) {
+	entry := m.find(o.Name, o.Label)
+	if entry == nil {
+		return nil, nil
+	}
+	opts := leaseOptions(redlock.WithTTL(ttl))
+	if entry.renews { // renewInQuarantine would end the renewal, so accept what it would accept
+		opts = append(opts, redlock.WithStillHeld())
+	}
+	confirm := func() error {
+		_, err := m.locker.ConfirmTicket(ctx, entry.lease.Ticket(), opts...)
+		return err
+	}
+	var (
+		confirming errgroup.Group
+		err        error
+	)
+	switch {
+	case o.Permits > 1: // confirm first, because a stale permit that is extended could outlast the quarantine
+		err = confirm()
+	case !entry.renews:
+		confirming.Go(confirm)
+	}
+	if err == nil {
+		err = cmp.Or(entry.lease.ExtendFor(ctx, ttl), confirming.Wait())
+	}
+	switch {
+	case err == nil:
+		return entry.lease, nil
+	case isLostOrReleased(err):
+		m.remove(entry)
+		return nil, nil
+	}
+	return nil, err
+}
+
+// renewInQuarantine is renew while too many nodes are in quarantine. It replaces the value, because that may belong to an earlier
+// lease of the owner, whose release is still on its way to a node. The caller holds the lock's keyed mutex.
+func (m *Manager) renewInQuarantine(ctx context.Context, o OwnedLock, ttl time.Duration, finish func(*redlock.Lease) error) error {
+	opts := compatOptions(o.Label, ttl, redlock.WithStillHeld(), redlock.WithoutToken())
+	if o.Permits > 1 {
+		ticket, _, err := m.locker.FindTicket(ctx, o.Name, o.Label)
+		if err == nil {
+			_, err = m.locker.ConfirmTicket(ctx, ticket, opts...)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	lease, err := m.locker.Recover(ctx, o.Name, append(opts, redlock.WithAnySlot())...)
+	if err != nil {
+		return err
+	}
+	m.forget(o)          // the new lease is not cached, since the cache orders leases by their fencing tokens
+	defer lease.Detach() //nolint:errcheck // fails only if the lease is already lost
+	return finish(lease)
 }
 
 // adopt resumes and caches a lease that the owner acquired through another gateway, or through this gateway before a
@@ -110,7 +154,7 @@ func (m *Manager) resume(
 	opts = append(leaseOptions(opts...),
 		redlock.WithHolder(o.Label), redlock.WithTTL(ttl), redlock.WithMinValidity(time.Nanosecond), redlock.WithoutRenewal())
 	if errors.Is(err, redlock.ErrNoQuorum) && !isQuarantine(err) {
-		return m.locker.Recover(ctx, o.Name, opts...)
+		return m.locker.Recover(ctx, o.Name, append(opts, redlock.WithAnySlot())...)
 	}
 	if err != nil {
 		return nil, err

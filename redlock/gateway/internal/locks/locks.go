@@ -43,6 +43,8 @@ type cachedLease struct {
 	lease *redlock.Lease
 	// label is the holder label of the lease's owner.
 	label string
+	// renews is true if the gateway renews the lease; see [Request.Renew].
+	renews bool
 	// value is the lock library's value if label holds only its digest, and "" otherwise. Manager.mu guards value.
 	value string
 	// stopWatch cancels the callback that removes this entry from the cache when the lease's context is canceled.
@@ -121,29 +123,32 @@ func (m *Manager) detach(entry *cachedLease) bool {
 }
 
 // remember caches a lease that was just acquired or recovered, and therefore has a new value on the nodes. If the cache
-// already has a lease with the same name, the lease with the smaller token has been superseded. remember releases the
-// superseded lease, to delete its value from any nodes that still have it.
-func (m *Manager) remember(lease *redlock.Lease, label string) {
+// already has a lease with the same name, the lease with the smaller token has been superseded.
+func (m *Manager) remember(lease *redlock.Lease, label string, renews bool) {
 	if lease.Shared() {
 		m.rememberShared(lease, label)
 		return
 	}
 	m.mu.Lock()
-	old := m.leases[lease.Name()]
-	if old != nil && old.lease.Token() > lease.Token() {
-		m.mu.Unlock()
-		m.releaseInBackground(lease)
-		return
+	old, superseded := m.leases[lease.Name()], lease
+	if old == nil || old.lease.Token() <= lease.Token() {
+		m.set(lease, label).renews = renews
+		if old != nil {
+			old.stopWatch()
+			superseded = old.lease
+		}
 	}
-	m.set(lease, label)
 	m.mu.Unlock()
-	if old != nil {
-		old.stopWatch()
-		m.releaseInBackground(old.lease)
+	switch {
+	case old == nil:
+	case old.label == label: // the owner still relies on the earlier value, on nodes that have missed the takeover
+		_, _ = superseded.Detach() // fails only if the lease is already lost or released
+	default:
+		m.releaseInBackground(superseded)
 	}
 }
 
-// rememberResumed caches a lease that was resumed. Unlike remember, it does not release the entry that it replaces:
+// rememberResumed caches a lease that was resumed. Unlike remember, it does not end the lease that it replaces:
 // resuming does not change the value on the nodes, so the replaced entry may be the same acquisition as lease. Other
 // gateways may be using that acquisition too.
 func (m *Manager) rememberResumed(lease *redlock.Lease, label string) {
@@ -156,13 +161,14 @@ func (m *Manager) rememberResumed(lease *redlock.Lease, label string) {
 }
 
 // set adds a lease to the cache until the lease's context is canceled. The caller holds mu.
-func (m *Manager) set(lease *redlock.Lease, label string) {
+func (m *Manager) set(lease *redlock.Lease, label string) *cachedLease {
 	entry := &cachedLease{lease: lease, label: label}
 	if old := m.leases[lease.Name()]; old != nil && old.label == label {
 		entry.value = old.value
 	}
 	m.leases[lease.Name()] = entry
 	entry.stopWatch = context.AfterFunc(lease.Context(), func() { m.remove(entry) })
+	return entry
 }
 
 // releaseInBackground releases a lease without waiting for the nodes.

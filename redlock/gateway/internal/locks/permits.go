@@ -41,12 +41,18 @@ func (m *Manager) onPermit(ctx context.Context, o OwnedLock, f func(permit Owned
 		p.Name = redlock.PermitName(o.Name, slot)
 		return p
 	}
+	// A permit that fails because of a quarantine may be a stale copy, beside the permit that the owner holds.
+	decides := func(slot int) bool {
+		var failed error
+		if held, failed = f(permit(slot)); held || failed != nil {
+			err = failed
+		}
+		return held || failed != nil && !isQuarantine(failed)
+	}
 	for slot := range o.Permits {
 		// If f finds the cached permit gone, the owner may have acquired another permit through another gateway.
-		if p := permit(slot); m.find(p.Name, p.Label) != nil {
-			if held, err := f(p); held || err != nil {
-				return held, err
-			}
+		if p := permit(slot); m.find(p.Name, p.Label) != nil && decides(slot) {
+			return held, err
 		}
 	}
 	errs := make([]error, o.Permits)
@@ -56,9 +62,9 @@ func (m *Manager) onPermit(ctx context.Context, o OwnedLock, f func(permit Owned
 	})
 	for slot, failed := range errs {
 		switch {
-		case failed == nil:
-			return f(permit(slot))
-		case !notOwner(failed):
+		case failed == nil && decides(slot):
+			return held, err
+		case failed != nil && !notOwner(failed):
 			err = failed
 		}
 	}
