@@ -8,14 +8,10 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/operator"
 )
 
-// A Restart is a planned restart of one server that skips the quarantine. Call [Restart.Stop], then call [Restart.Open]
-// while the server is being started. If a service manager has to stop the server, call [Restart.Freeze] instead of Stop,
-// before the server is stopped.
-//
-// The server's last write before it saves its data and stops is a random number. If the restarted server has that number, it
-// has lost nothing. The number is accepted only by the Restart that generated it, only once, and only from the first new
-// server process that the Restart sees: a later process could load the same file, which lacks the locks that the first
-// process has granted.
+// A Restart is a planned restart of one server, in which the server keeps its data, so that holders can go on renewing their
+// locks there. Call [Restart.Stop], then call [Restart.Open] while the server is being started. If a service manager has to stop
+// the server, call [Restart.Freeze] instead of Stop, before the server is stopped. The server then has the same quarantine as
+// after any restart.
 //
 // A Restart has its own connections. In addition to the permissions of a lock client, its Redis user needs SHUTDOWN or
 // CLIENT PAUSE, and CONFIG GET if the server has no append-only file. The methods are not safe for concurrent use.
@@ -24,8 +20,8 @@ type Restart struct{ steps *operator.Restart }
 // ErrMayHaveForgotten means that a server may have lost locks, and is in quarantine.
 var ErrMayHaveForgotten = operator.ErrMayHaveForgotten
 
-// Restart returns a [Restart], without I/O. drift bounds how far the server's clock may run ahead during the restart, and
-// thus how early a lock may expire. The caller closes the node after the last call. On a replicated group, every step fails.
+// Restart returns a [Restart], without I/O. drift bounds how far the server's clock may run ahead, and thus how early a
+// freeze may end. The caller closes the node after the last call. On a replicated group, every step fails.
 func (n *Node) Restart(drift clock.Drift) *Restart { return &Restart{n.singleServer().Restart(drift)} }
 
 // Stop makes the server save its data and exit. It returns an error, and the server keeps running, if the server does not
@@ -40,9 +36,7 @@ func (r *Restart) Freeze(ctx context.Context, d time.Duration) error { return r.
 // Thaw ends a Freeze early if the server was not stopped. Before Redis 6.2 it has no effect.
 func (r *Restart) Thaw(ctx context.Context) { r.steps.Thaw(ctx) }
 
-// Open waits until the server is back, and opens it for votes. It returns [ErrMayHaveForgotten] with the reason if the
-// server has to stay in quarantine. If ctx is done first, Open may be called again.
-//
-// Call Open as soon as Stop or Freeze has returned, because a server process that Open does not see could grant or extend
-// locks.
+// Open waits until the server is back, and then returns [ErrMayHaveForgotten]. It does not open the server for votes: clients
+// that acquire locks do that when the quarantine is over. Open returns another error if a frozen server was not stopped in time.
+// If ctx is done first, Open may be called again.
 func (r *Restart) Open(ctx context.Context) error { return r.steps.Open(ctx) }

@@ -1,8 +1,8 @@
 package reconfigure
 
 import (
+	"cmp"
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"slices"
@@ -21,8 +21,10 @@ const (
 	// noticeTime is enough for all clients to notice that a node is back, and to restore the keys of their leases there. A
 	// client asks a node that was down, or did not vote, once a second.
 	noticeTime = 3 * time.Second
-	// openPause is the time between two questions whether a node votes now.
+	// openPause is the shortest time between two questions whether a node votes now.
 	openPause = 50 * time.Millisecond
+	// reminderInterval is the time between two events that say how much of a quarantine is left.
+	reminderInterval = 30 * time.Second
 )
 
 // Restarting says how [Restart] restarts a node.
@@ -41,7 +43,7 @@ type Restarting struct {
 	Stops bool
 	// Outage also allows a restart during which nobody gets a lock, since too few other nodes vote.
 	Outage bool
-	// Patience is how long to wait until the node is back. 0 means until ctx ends.
+	// Patience is how long to wait until the node is back. Its quarantine does not count. 0 means until ctx ends.
 	Patience time.Duration
 	// Drift is the clock error to allow for. A rate of 0 means [clock.DefaultRate].
 	Drift clock.Drift
@@ -55,7 +57,8 @@ type RestartEvent struct {
 
 	// Stopped: the node has stopped, or votes for nobody until Start stops it.
 	Stopped bool
-	// Quarantine: the node is back, but may have forgotten locks because of Reason, and votes after Left.
+	// Quarantine: the node is back, but may have forgotten locks because of Reason, and votes after Left. This event is
+	// repeated every 30 seconds.
 	Quarantine bool
 	Left       time.Duration
 	Reason     error
@@ -63,131 +66,127 @@ type RestartEvent struct {
 	Votes bool
 }
 
-// Restart restarts a node so that it votes at once afterwards, and returns when all clients know that. To restart several
+// Restart restarts a node so that it keeps its data, and waits until it votes again and all clients know that. To restart several
 // nodes, call it for one after another. Leases stay valid, and the others grant new locks meanwhile.
 //
-// The node must keep its data when it stops. If it is back without the last thing that it has written, it may have
-// forgotten locks, and Restart waits until it votes after its quarantine. That is no error. The same quarantine follows
-// if ctx ends before the node is back.
+// The node has the same quarantine as after any restart, so Restart takes slightly longer than the MaxTTL that the nodes have
+// stored. Only clients with GuardTrustPersistence end that quarantine early. If no client opens the node when its quarantine is
+// over, Restart does, as a client without WithStrictTokens would.
 //
-// Before it stops anything, Restart returns an error if a node does not vote, or if the others are no majority.
+// Before it stops anything, Restart returns an error if a node does not vote, if the others are no majority, or if no client has
+// told the nodes its MaxTTL.
 func Restart(ctx context.Context, s Restarting) error {
-	r, err := newRestarting(s)
-	if err != nil {
-		return fmt.Errorf("restart: %w", err)
-	}
-	defer r.close()
-	if err := r.run(ctx); err != nil {
+	if err := s.run(ctx); err != nil {
 		return fmt.Errorf("restart: %w", err)
 	}
 	return nil
 }
 
-// A restarting is one that is under way.
-type restarting struct {
-	Restarting
-	fleet   *quorum.Engine    // of all nodes
-	servers []*redisnode.Node // the nodes of fleet
-	node    *redisnode.Node
-}
-
-func newRestarting(s Restarting) (*restarting, error) {
-	if err := (Settings{From: s.Nodes, To: s.Nodes, MaxTTL: time.Millisecond, Drift: s.Drift}).validate(); err != nil {
-		return nil, err
-	}
-	if s.Node < 0 || s.Node >= len(s.Nodes) {
-		return nil, fmt.Errorf("there is no node %d in a list of %d", s.Node, len(s.Nodes))
-	}
-	if s.Drift.Rate == 0 {
-		s.Drift.Rate = clock.DefaultRate
-	}
-	nodes, servers := make([]quorum.Node, len(s.Nodes)), make([]*redisnode.Node, len(s.Nodes))
-	for i, opts := range s.Nodes {
-		n, err := redisnode.New(opts, clock.System())
-		if err != nil {
-			return nil, err
-		}
-		n.ObserveOnly()
-		nodes[i], servers[i] = n, n
-	}
-	guard := &quorum.Guard{MaxTTL: time.Millisecond, Size: len(nodes)} // nodes remember the longest of all clients
-	fleet, err := quorum.NewEngine(nodes, quorum.Config{Clock: clock.System(), Drift: s.Drift, Guard: &quorum.GuardRules{Guard: guard}})
-	if err != nil {
-		return nil, err
-	}
-	node, err := redisnode.New(s.Nodes[s.Node], clock.System())
-	return &restarting{Restarting: s, fleet: fleet, servers: servers, node: node}, err
-}
-
-func (r *restarting) close() {
-	_ = r.node.Close() // nothing depends on these connections any more
-	_ = r.fleet.Close()
-}
-
-func (r *restarting) run(ctx context.Context) error {
-	redisnode.DialAll(ctx, r.servers, len(r.servers))
-	if err := r.refusal(ctx); err != nil {
+func (r *Restarting) run(ctx context.Context) error {
+	if err := (Settings{From: r.Nodes, To: r.Nodes, MaxTTL: time.Millisecond, Drift: r.Drift}).validate(); err != nil {
 		return err
 	}
-	planned := r.node.Restart(r.Drift)
+	if r.Node < 0 || r.Node >= len(r.Nodes) {
+		return fmt.Errorf("there is no node %d in a list of %d", r.Node, len(r.Nodes))
+	}
+	r.Drift.Rate = cmp.Or(r.Drift.Rate, clock.DefaultRate)
+	maxTTL, err := r.check(ctx)
+	if err != nil {
+		return err
+	}
+	node, err := redisnode.New(r.Nodes[r.Node], clock.System())
+	if err != nil {
+		return err
+	}
+	defer node.Close() //nolint:errcheck // nothing depends on this connection any more
+	planned := node.Restart(r.Drift)
 	if err := r.stop(ctx, planned); err != nil {
 		return err
 	}
-	err := r.start(ctx, planned)
-	if errors.Is(err, redisnode.ErrMayHaveForgotten) {
-		err = r.sitOut(ctx, err)
+	reason := r.start(ctx, planned, node.Name())
+	if !errors.Is(reason, redisnode.ErrMayHaveForgotten) {
+		return reason
 	}
-	if err != nil {
+	if err := r.awaitOpening(ctx, maxTTL, reason); err != nil {
 		return err
 	}
 	r.report(RestartEvent{Votes: true})
 	return clock.Sleep(ctx, noticeTime)
 }
 
-// refusal returns why the node should not be stopped now, or nil.
-func (r *restarting) refusal(ctx context.Context) error {
-	guards, err := r.guards(ctx)
-	if err == nil {
-		err = r.fleet.Conflict(ctx)
-	}
-	if err != nil || r.Outage {
-		return err
-	}
-	if n := len(r.Nodes); n-1 < quorum.Majority(n) {
-		return fmt.Errorf("no lock could be acquired during the restart, because the remaining %d of %d nodes are not a majority", n-1, n)
-	}
-	var faults []error
-	for _, g := range guards {
-		switch {
-		case g.Open:
-		case g.Err != nil:
-			faults = append(faults, g.Err)
-		default:
-			faults = append(faults, &quorum.NodeError{Node: g.Node, Err: &quorum.QuarantineError{Left: g.Left}})
+// connect returns an engine for all nodes, which the caller closes. The engine only observes the nodes, except that with opens it
+// is a client of the node that is restarted. It never takes the nodes for unused, because the clients' policy may forbid that.
+func (r *Restarting) connect(ctx context.Context, maxTTL time.Duration, opens bool) (*quorum.Engine, error) {
+	nodes, servers := make([]quorum.Node, len(r.Nodes)), make([]*redisnode.Node, len(r.Nodes))
+	for i, opts := range r.Nodes {
+		n, err := redisnode.New(opts, clock.System())
+		if err != nil {
+			return nil, err
 		}
+		if !opens || i != r.Node {
+			n.ObserveOnly()
+		}
+		nodes[i], servers[i] = n, n
 	}
-	if err := errors.Join(faults...); err != nil {
-		return fmt.Errorf("the restart was refused, because not all nodes grant locks: %w", err)
+	guard := &quorum.GuardRules{Guard: &quorum.Guard{MaxTTL: maxTTL, Size: len(nodes)}, Strict: true}
+	engine, err := quorum.NewEngine(nodes, quorum.Config{Clock: clock.System(), Drift: r.Drift, Guard: guard})
+	if err == nil {
+		redisnode.DialAll(ctx, servers, len(servers))
 	}
-	return nil
+	return engine, err
 }
 
-// guards returns the state of all nodes. It asks again for a while if one does not answer, and opens nodes whose quarantine
-// is over: clients do that when they want a lock, but there may be none.
-func (r *restarting) guards(ctx context.Context) ([]quorum.NodeGuard, error) {
-	due := func(g quorum.NodeGuard) bool { return g.Err == nil && !g.Open && g.Left == 0 }
-	silent := func(g quorum.NodeGuard) bool { return g.Err != nil }
-	for end := time.Now().Add(noticeTime); ; {
-		guards, err := r.fleet.Guards(ctx)
-		isDue := slices.ContainsFunc(guards, due)
-		if err != nil || !isDue && !slices.ContainsFunc(guards, silent) || time.Now().After(end) {
-			return guards, err
+// check returns the longest MaxTTL that the nodes have stored, or why the node should not be stopped now.
+func (r *Restarting) check(ctx context.Context) (maxTTL time.Duration, err error) {
+	observer, err := r.connect(ctx, time.Millisecond, false)
+	if err != nil {
+		return 0, err
+	}
+	defer observer.Close() //nolint:errcheck // it holds no lock
+	guards, err := awaitGuards(ctx, observer, func(guards []quorum.NodeGuard) bool {
+		return !slices.ContainsFunc(guards, func(g quorum.NodeGuard) bool { return g.Err != nil })
+	})
+	if err = cmp.Or(err, observer.Conflict(ctx)); err != nil {
+		return 0, err
+	}
+	var faults []error
+	for i, g := range guards {
+		maxTTL = max(maxTTL, g.MaxTTL)
+		switch {
+		case g.Open, r.Outage && i != r.Node:
+		case g.Err != nil:
+			faults = append(faults, g.Err)
+		case g.MaxTTL > 0 && g.Left > 0:
+			faults = append(faults, &quorum.NodeError{Node: g.Node, Err: &quorum.QuarantineError{Left: g.Left}})
+		default:
+			faults = append(faults, &quorum.NodeError{Node: g.Node, Err: errAwaitsClient})
 		}
-		if isDue {
-			claim, err := r.fleet.Acquire(ctx, "redlock:restart", rand.Text(), quorum.Terms{TTL: time.Second, Timeout: time.Second})
-			if err == nil {
-				_ = claim.Release(ctx, 0) // it ends within a second anyway
-			}
+	}
+	switch n := len(r.Nodes); {
+	case !r.Outage && n-1 < quorum.Majority(n):
+		length := "about MaxTTL"
+		if maxTTL > 0 {
+			length = r.Drift.Quarantine(maxTTL).Round(100 * time.Millisecond).String()
+		}
+		return 0, fmt.Errorf("no lock could be acquired during the restart and the quarantine of %s after it, because the remaining %d of %d "+
+			"nodes are not a majority: to accept that pause, pass --force to redlock restart, or set Outage in Go", length, n-1, n)
+	case len(faults) > 0:
+		return 0, fmt.Errorf("the restart was refused, because not all nodes grant locks: %w", errors.Join(faults...))
+	case maxTTL <= time.Millisecond: // earlier releases of redlock doctor store a millisecond
+		return 0, errors.New("the length of the quarantine is unknown, because no client has told the nodes its MaxTTL: " +
+			"start a client first, or restart the node yourself")
+	}
+	return maxTTL, nil
+}
+
+var errAwaitsClient = errors.New("in quarantine until a client that acquires locks ends it: start such a client")
+
+// awaitGuards returns the state of all nodes. It asks again for a while until isFinal returns true.
+func awaitGuards(ctx context.Context, engine *quorum.Engine, isFinal func([]quorum.NodeGuard) bool) ([]quorum.NodeGuard, error) {
+	for end := time.Now().Add(noticeTime); ; {
+		guards, err := engine.Guards(ctx)
+		if err != nil || isFinal(guards) || time.Now().After(end) {
+			return guards, err
 		}
 		if err := clock.Sleep(ctx, openPause); err != nil {
 			return nil, err
@@ -196,7 +195,7 @@ func (r *restarting) guards(ctx context.Context) ([]quorum.NodeGuard, error) {
 }
 
 // stop stops the node, or prepares it for being stopped.
-func (r *restarting) stop(ctx context.Context, planned *redisnode.Restart) error {
+func (r *Restarting) stop(ctx context.Context, planned *redisnode.Restart) error {
 	var err error
 	if r.Stops {
 		err = planned.Freeze(ctx, stopTime)
@@ -209,11 +208,11 @@ func (r *restarting) stop(ctx context.Context, planned *redisnode.Restart) error
 	return err
 }
 
-// start starts the node, and opens it as soon as it is back.
-func (r *restarting) start(ctx context.Context, planned *redisnode.Restart) error {
+// start starts the node, and returns [redisnode.ErrMayHaveForgotten] when it is back.
+func (r *Restarting) start(ctx context.Context, planned *redisnode.Restart, name string) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	if r.Patience > 0 {
-		timer := time.AfterFunc(r.Patience, func() { cancel(fmt.Errorf("node %s has not come back within %v: start it", r.node.Name(), r.Patience)) })
+		timer := time.AfterFunc(r.Patience, func() { cancel(fmt.Errorf("node %s has not come back within %v: start it", name, r.Patience)) })
 		defer timer.Stop()
 	}
 	started := make(chan struct{})
@@ -223,56 +222,83 @@ func (r *restarting) start(ctx context.Context, planned *redisnode.Restart) erro
 			return
 		}
 		if err := r.Start(ctx); err != nil {
-			cancel(fmt.Errorf("node %s was not started: %w", r.node.Name(), err))
+			cancel(fmt.Errorf("node %s was not started: %w", name, err))
 		}
 	}()
 	err := planned.Open(ctx)
-	if err != nil && ctx.Err() != nil {
+	if ctx.Err() != nil {
 		err = context.Cause(ctx)
 	}
 	cancel(nil)
 	<-started
-	if err != nil && r.Stops {
+	if r.Stops && !errors.Is(err, redisnode.ErrMayHaveForgotten) {
 		r.thaw(ctx, planned)
 	}
 	return err
 }
 
 // thaw lets a node go on that was not stopped.
-func (r *restarting) thaw(ctx context.Context, planned *redisnode.Restart) {
+func (r *Restarting) thaw(ctx context.Context, planned *redisnode.Restart) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stepTimeout)
 	defer cancel()
 	planned.Thaw(ctx)
 }
 
-// sitOut waits until the node's quarantine is over.
-func (r *restarting) sitOut(ctx context.Context, reason error) error {
-	answered := time.Now()
-	for told := false; ; {
-		guards, err := r.guards(ctx)
+// awaitOpening waits until the node votes. maxTTL was read before the node stopped, because the node may have forgotten it since.
+//
+// During the quarantine it only observes, so that the clients' policy decides whether the node needs a quarantine at all.
+func (r *Restarting) awaitOpening(ctx context.Context, maxTTL time.Duration, reason error) error {
+	observer, err := r.connect(ctx, maxTTL, false)
+	if err != nil {
+		return err
+	}
+	defer observer.Close() //nolint:errcheck // it holds no lock
+	for due, reported := time.Now(), (time.Time{}); ; {
+		guards, err := observer.Guards(ctx)
 		if err != nil {
 			return err
 		}
-		switch g := guards[r.Node]; {
+		g := guards[r.Node]
+		switch {
 		case g.Open:
 			return nil
-		case g.Err != nil:
-			if r.Patience > 0 && time.Since(answered) > r.Patience {
-				return g.Err
-			}
-		default:
-			if answered = time.Now(); !told {
-				told = true
+		case g.Err == nil && g.Left > 0:
+			if due = time.Now().Add(g.Left); time.Since(reported) > reminderInterval {
+				reported = time.Now()
 				r.report(RestartEvent{Quarantine: true, Left: g.Left, Reason: reason})
 			}
+		case g.Err == nil:
+			g.Err = r.open(ctx, maxTTL)
+			if g.Err == nil {
+				return nil
+			}
 		}
-		if err := clock.Sleep(ctx, pollInterval); err != nil {
+		if g.Err != nil && r.Patience > 0 && time.Since(due) > r.Patience {
+			return g.Err
+		}
+		if err := clock.Sleep(ctx, min(max(g.Left, openPause), pollInterval)); err != nil {
 			return err
 		}
 	}
 }
 
-func (r *restarting) report(e RestartEvent) {
+// open tries to open the node, whose quarantine is over. Clients do that when they want a lock, but there may be none.
+func (r *Restarting) open(ctx context.Context, maxTTL time.Duration) error {
+	client, err := r.connect(ctx, maxTTL, true)
+	if err != nil {
+		return err
+	}
+	defer client.Close() //nolint:errcheck // it holds no lock
+	// An engine opens a node after the node has refused a request, such as this read, because of its quarantine.
+	_, _ = client.Confirm(ctx, quorum.ProbeKey, "restart", false, quorum.MaxTimeout)
+	guards, err := awaitGuards(ctx, client, func(guards []quorum.NodeGuard) bool { return guards[r.Node].Open })
+	if err != nil || guards[r.Node].Open {
+		return err
+	}
+	return cmp.Or[error](guards[r.Node].Err, &quorum.NodeError{Node: guards[r.Node].Node, Err: errAwaitsClient})
+}
+
+func (r *Restarting) report(e RestartEvent) {
 	if r.Progress != nil {
 		r.Progress(e)
 	}

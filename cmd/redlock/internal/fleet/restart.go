@@ -23,8 +23,8 @@ type RestartCommand struct {
 	All   bool          `help:"Restart all nodes, one at a time."`
 	Start string        `placeholder:"COMMAND" xor:"how" help:"Shell command that starts a node after it has shut down. Not needed if a supervisor restarts it."`
 	With  string        `placeholder:"COMMAND" xor:"how" help:"Shell command that both stops and starts a node, such as a package upgrade."`
-	Wait  time.Duration `default:"5m" help:"How long to wait for each node to come back."`
-	Force bool          `help:"Restart a node even if the others are not a majority, so that no lock can be acquired in the meantime."`
+	Wait  time.Duration `default:"5m" help:"How long to wait for each node to come back. Its quarantine does not count."`
+	Force bool          `help:"Restart a node even if the others are not a majority, so that no lock can be acquired until its quarantine is over."`
 	connect.NodesFlag
 	cli.JSONFlag
 }
@@ -48,7 +48,7 @@ type restartDocument struct {
 	Quarantine string     `json:"quarantine,omitempty"`
 }
 
-const restartRefusal = "whose quarantine after a restart cannot be skipped, since a replica may have been promoted meanwhile: " +
+const restartRefusal = "which restart does not support, because a replica may be promoted while the server is down: " +
 	"restart its replicas, fail over, and restart the former primary, with your usual tools; each of these steps pauses new " +
 	"locks for one quarantine, see docs/replicas.md"
 
@@ -123,7 +123,7 @@ func (c RestartCommand) restart(ctx context.Context, env *cli.Env, nodes []*redi
 			say("%s", c.afterStop())
 		case e.Quarantine:
 			d.Quarantine = cli.NodeReason(e.Reason)
-			say("is in quarantine for %v: %s", e.Left.Round(100*time.Millisecond), d.Quarantine)
+			say("is in quarantine for another %v: %s", e.Left.Round(100*time.Millisecond), d.Quarantine)
 		case e.Votes:
 			d.Down = cli.Millis(time.Since(stopped))
 			say("grants locks again after %v", time.Since(stopped).Round(time.Millisecond))
