@@ -33,7 +33,7 @@ const (
 // A ReconfigureState is what a server knows about its fleets.
 type ReconfigureState struct {
 	Phase ReconfigurePhase
-	// Passed is the time since ReconfigureWaiting began, by the server's clock.
+	// Passed is the time since ReconfigureWaiting began, by the server's clock. It is 0 if the server has restarted since.
 	Passed time.Duration
 	// MaxTTL is the longest lock TTL that any client has reported to the server. Top is an upper bound of all fencing token
 	// counters on the server.
@@ -83,7 +83,13 @@ func (r *Reconfiguration) Inspect(ctx context.Context) (ReconfigureState, error)
 // connections, so that no client can extend a lock. This also closes the connections of applications that use the server
 // for other purposes. Drain then starts the timer that [ReconfigureState.Passed] reports.
 func (r *Reconfiguration) Drain(ctx context.Context) (ReconfigureState, error) {
-	state, err := r.steps.Drain(ctx)
+	return r.DrainFor(ctx, 0)
+}
+
+// DrainFor is Drain, and makes the server report at least maxTTL as its MaxTTL until it is opened. Pass the longest MaxTTL of all
+// servers, so that a change that is interrupted still waits long enough if some of them lose their data.
+func (r *Reconfiguration) DrainFor(ctx context.Context, maxTTL time.Duration) (ReconfigureState, error) {
+	state, err := r.steps.Drain(ctx, maxTTL)
 	return newReconfigureState(state), err
 }
 

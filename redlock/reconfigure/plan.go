@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/redisnode"
 )
@@ -25,15 +24,7 @@ type fleet []nodeState
 
 // sizes returns the lengths of the old and the new list.
 func (f fleet) sizes() (before, after int) {
-	for _, n := range f {
-		if n.old {
-			before++
-		}
-		if n.new {
-			after++
-		}
-	}
-	return before, after
+	return f.count(func(n nodeState) bool { return n.old }), f.count(func(n nodeState) bool { return n.new })
 }
 
 // refusal returns why the change cannot be made, or nil.
@@ -42,7 +33,7 @@ func (f fleet) sizes() (before, after int) {
 func (f fleet) refusal() error {
 	var faults []error
 	before, after := f.sizes()
-	silent := 0
+	silent, begun := 0, slices.ContainsFunc(f, func(n nodeState) bool { return n.Phase != redisnode.ReconfigureNotStarted })
 	for _, n := range f {
 		switch {
 		case n.err != nil && n.new:
@@ -50,7 +41,7 @@ func (f fleet) refusal() error {
 		case n.err != nil:
 			silent++
 		default:
-			faults = append(faults, n.wrongFleet(before, after))
+			faults = append(faults, n.wrongFleet(before, after, begun))
 		}
 	}
 	if silent >= quorum.Majority(before) {
@@ -60,10 +51,11 @@ func (f fleet) refusal() error {
 	return errors.Join(faults...)
 }
 
-// wrongFleet returns why the node cannot take part in this change, or nil.
-func (n nodeState) wrongFleet(before, after int) error {
+// wrongFleet returns why the node cannot take part in this change, or nil. Until the change has begun, an old node
+// that has the new size belongs to a list that the operator does not know of.
+func (n nodeState) wrongFleet(before, after int, begun bool) error {
 	for _, field := range slices.Sorted(maps.Keys(n.Sizes)) {
-		if size := n.Sizes[field]; size != 0 && size != before && size != after {
+		if size := n.Sizes[field]; size != 0 && size != before && (size != after || n.old && !begun) {
 			return fmt.Errorf("node %s is in use as one of %d nodes (%s), but the lists have %d and %d: use the clients' current list as the old list",
 				n.node, size, field, before, after)
 		}
@@ -75,36 +67,88 @@ func (n nodeState) wrongFleet(before, after int) error {
 	return nil
 }
 
-// done reports whether all nodes of the new list were opened in this change.
-func (f fleet) done() bool {
+// count returns the number of nodes for which is returns true.
+func (f fleet) count(is func(nodeState) bool) (n int) {
+	for _, node := range f {
+		if is(node) {
+			n++
+		}
+	}
+	return n
+}
+
+// untouched reports whether the node has answered, and has no record of this change.
+func (n nodeState) untouched() bool {
+	return n.err == nil && n.Phase == redisnode.ReconfigureNotStarted
+}
+
+// recorded reports whether all nodes of the new list have a record of being opened in this change.
+func (f fleet) recorded() bool {
 	return !slices.ContainsFunc(f, func(n nodeState) bool { return n.new && n.Phase != redisnode.ReconfigureDone })
 }
 
+// opened reports whether the new list is in effect, so that its nodes need not be drained again.
+//
+// A node that has restarted may have loaded its record from a snapshot, although a later change has gone back to the old list. So
+// unless the new list grants locks now, the removed nodes must be unable to have granted a lock that is still held.
+func (f fleet) opened() bool {
+	before, after := f.sizes()
+	votes := func(n nodeState) bool { return n.new && n.Open }
+	mayHaveGranted := func(n nodeState) bool {
+		return !n.new && (n.Phase != redisnode.ReconfigureWaiting || n.Passed < n.MaxTTL)
+	}
+	return f.recorded() && (f.count(votes) >= quorum.Majority(after) || f.count(mayHaveGranted) < quorum.Majority(before))
+}
+
+// done reports whether the new list is open, and the locks of every removed node that answers have expired.
+func (f fleet) done(wait time.Duration) bool {
+	return f.opened() && len(f.undrained()) == 0 && f.left(wait) == 0
+}
+
 // undrained returns the nodes that still have to be drained. Nodes are opened only after all were drained. So if there
-// is a node on which the change has not started, those that are done were opened by an earlier change, and have to be
+// is a node on which the change has not started, those that are done may have been opened by an earlier change, and have to be
 // drained, too.
 func (f fleet) undrained() (nodes []int) {
-	untouched := slices.ContainsFunc(f, func(n nodeState) bool {
-		return n.err == nil && n.Phase == redisnode.ReconfigureNotStarted
-	})
+	again := !f.opened() && (f.recorded() || slices.ContainsFunc(f, nodeState.untouched))
 	for i, n := range f {
-		if n.err == nil && (n.Phase < redisnode.ReconfigureWaiting || untouched && n.Phase == redisnode.ReconfigureDone) {
+		if n.err == nil && (n.Phase < redisnode.ReconfigureWaiting || again && n.Phase == redisnode.ReconfigureDone) {
 			nodes = append(nodes, i)
 		}
 	}
 	return nodes
 }
 
-// wait returns how long the old fleet must have been unable to extend leases before the new fleet is opened. longest is
-// the largest MaxTTL that the caller knows of.
-func (f fleet) wait(longest time.Duration, drift clock.Drift) time.Duration {
+// relapses returns an error for each removed node that has forgotten the change after the new list was opened.
+func (f fleet) relapses() error {
+	var errs []error
+	for _, n := range f {
+		if n.untouched() && f.opened() {
+			errs = append(errs, fmt.Errorf("node %s had forgotten that it was removed, and may have granted locks to clients with the old list; "+
+				"it is drained again, and the new list keeps working: stop that server, and give all clients the new list", n.node))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// longestTTL returns the longest MaxTTL that a node knows of.
+func (f fleet) longestTTL() (longest time.Duration) {
 	for _, n := range f {
 		longest = max(longest, n.MaxTTL)
 	}
-	return drift.Quarantine(longest)
+	return longest
 }
 
-// left returns how much of that time is left.
+// unaware returns the drained nodes that do not know of longest, the longest MaxTTL.
+func (f fleet) unaware(longest time.Duration) (nodes []int) {
+	for i, n := range f {
+		if n.Phase == redisnode.ReconfigureWaiting && n.MaxTTL < longest {
+			nodes = append(nodes, i)
+		}
+	}
+	return nodes
+}
+
+// left returns how much is left of wait, the time for which the old fleet must have been unable to extend leases.
 func (f fleet) left(wait time.Duration) (left time.Duration) {
 	for _, n := range f {
 		if n.err == nil && n.Phase == redisnode.ReconfigureWaiting {

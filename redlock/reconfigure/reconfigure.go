@@ -1,5 +1,5 @@
 // Package reconfigure changes the nodes of a fleet. For example, it replaces a node, or goes from three nodes to five.
-// [Restart] and [LowerMaxTTL] keep the nodes: one restarts a node without quarantine, the other shortens quarantines.
+// [Restart] and [LowerMaxTTL] keep the nodes: one restarts a node and waits for its quarantine, the other shortens quarantines.
 //
 // # Guarantee
 //
@@ -27,13 +27,14 @@
 //     [github.com/quorumlock/quorumlock/redlock.ConfigError] from every node that was removed, or whose fleet has
 //     another size now. But if you replace a node that is down, clients with the old list are not refused.
 //   - The servers' user has the rights of a client, and also those to HGETALL and CLIENT KILL.
-//   - No client uses GuardOff: such clients are not stopped.
+//   - No client uses GuardOff, or a proxy that keeps its connection open: such clients are not stopped.
 //   - All nodes are single servers. Of this package, only [LowerMaxTTL] works on replicated groups.
 //
 // Connections of other programs to the same servers are closed, too.
 package reconfigure
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -137,6 +138,9 @@ func Preview(ctx context.Context, s Settings) (Plan, error) {
 
 // Run makes the change, and returns when the new fleet can be used. If it returns an error, or the process is killed,
 // nobody gets a lock until you have called Run again with the same lists.
+//
+// If the change is complete, but a removed node has since lost its record of that, Run drains only that node, and returns an
+// error that names it. The new fleet keeps working.
 //
 // Errors: joined *[quorum.NodeError] values, one for each node that has failed; the error of ctx.
 func Run(ctx context.Context, s Settings) error {
@@ -258,15 +262,24 @@ func (c *change) plan(f fleet) Plan {
 			p.Silent = append(p.Silent, n.node)
 		}
 	}
-	if p.Done = f.done(); p.Done {
+	wait := c.wait(f)
+	if p.Done = f.done(wait); p.Done {
 		return p
 	}
-	wait := f.wait(c.MaxTTL, c.Drift)
 	p.Left = f.left(wait)
 	for _, i := range f.undrained() {
 		p.Drain, p.Left = append(p.Drain, f[i].node), wait
 	}
+	if f.opened() {
+		p.Left = 0 // only removed nodes are left to drain
+	}
 	return p
+}
+
+// wait returns the length of the waiting period. It keeps the longest MaxTTL so far, because the nodes in f may forget it.
+func (c *change) wait(f fleet) time.Duration {
+	c.MaxTTL = max(c.MaxTTL, f.longestTTL())
+	return c.Drift.Quarantine(c.MaxTTL)
 }
 
 // run drains the nodes, waits, and opens them. It continues a change that was interrupted. It inspects the nodes before
@@ -278,19 +291,22 @@ func (c *change) run(ctx context.Context) error {
 		if err := errors.Join(ctx.Err(), f.refusal()); err != nil {
 			return err
 		}
-		if f.done() {
+		wait := c.wait(f)
+		if f.done(wait) {
 			return nil
 		}
-		if undrained := f.undrained(); len(undrained) > 0 {
-			if err := c.drain(ctx, undrained); err != nil {
+		if nodes := append(f.undrained(), f.unaware(c.MaxTTL)...); len(nodes) > 0 {
+			if err := cmp.Or(c.drain(ctx, nodes), f.relapses()); err != nil {
 				return err
 			}
 			continue
 		}
-		wait := f.wait(c.MaxTTL, c.Drift)
 		left := f.left(wait)
-		if left <= 0 {
-			return c.open(ctx, f, wait)
+		if left == 0 {
+			if err := c.open(ctx, f, wait); err != nil {
+				return err
+			}
+			continue // a removed node may have restarted meanwhile
 		}
 		if !reported {
 			reported = true
@@ -304,7 +320,9 @@ func (c *change) run(ctx context.Context) error {
 
 // drain drains nodes. If one fails, the change must not continue, since that node may still grant locks.
 func (c *change) drain(ctx context.Context, nodes []int) error {
-	f := c.each(ctx, nodes, (*redisnode.Reconfiguration).Drain)
+	f := c.each(ctx, nodes, func(r *redisnode.Reconfiguration, ctx context.Context) (redisnode.ReconfigureState, error) {
+		return r.DrainFor(ctx, c.MaxTTL)
+	})
 	var errs []error
 	for _, i := range nodes {
 		if f[i].err != nil {

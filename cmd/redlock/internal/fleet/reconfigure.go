@@ -55,7 +55,7 @@ func (c ReconfigureCommand) Run(env *cli.Env) error {
 	}
 	if c.Yes && !d.Done {
 		if err := reconfigure.Run(ctx, s); err != nil {
-			return unfinishedError(err)
+			return unfinishedError(err, plan)
 		}
 		d.Done = true
 	}
@@ -67,11 +67,19 @@ func (c ReconfigureCommand) Run(env *cli.Env) error {
 }
 
 // unfinishedError adds advice to the error of a change that stopped half way.
-func unfinishedError(err error) error {
+func unfinishedError(err error, p reconfigure.Plan) error {
 	if errors.Is(err, context.Canceled) {
 		err = errors.New("interrupted")
 	}
-	return cli.ExitWith(cli.ExitFailed, fmt.Errorf("%w; no lock can be acquired until you run the command again with the same lists", err))
+	if pausesLocking(p) {
+		err = fmt.Errorf("%w; no lock can be acquired until you run the command again with the same lists", err)
+	}
+	return cli.ExitWith(cli.ExitFailed, err)
+}
+
+// pausesLocking reports whether carrying out a plan stops all locking. It does not if only removed nodes are drained again.
+func pausesLocking(p reconfigure.Plan) bool {
+	return !p.Done && (p.Left > 0 || len(p.Drain) == 0)
 }
 
 func checkDistinct(ctx context.Context, servers []*redis.Options) error {
@@ -108,7 +116,7 @@ func describePlan(p reconfigure.Plan) string {
 			fmt.Fprintf(&text, "%-14s %s\n", line.what, strings.Join(line.nodes, ", "))
 		}
 	}
-	if !p.Done {
+	if pausesLocking(p) {
 		fmt.Fprintf(&text, "No lock can be acquired for %v, and held locks are lost.\n", p.Left.Round(100*time.Millisecond))
 	}
 	if len(p.Silent) > 0 {

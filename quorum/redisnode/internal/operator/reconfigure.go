@@ -32,7 +32,7 @@ const (
 // A ReconfigureState is what a server knows about its fleets.
 type ReconfigureState struct {
 	Phase ReconfigurePhase
-	// Passed is the time since ReconfigureWaiting began, by the server's clock.
+	// Passed is the time since ReconfigureWaiting began, by the server's clock. It is 0 if the server has restarted since.
 	Passed time.Duration
 	// MaxTTL is the longest lock TTL that any client has reported to the server. Top is an upper bound of all fencing token
 	// counters on the server.
@@ -84,8 +84,9 @@ func (r *Reconfiguration) Inspect(ctx context.Context) (ReconfigureState, error)
 // Drain takes the server out of its fleet: the server grants no locks, refuses new clients, and closes existing
 // connections, so that no client can extend a lock. This also closes the connections of applications that use the server
 // for other purposes. Drain then starts the timer that [ReconfigureState.Passed] reports.
-func (r *Reconfiguration) Drain(ctx context.Context) (ReconfigureState, error) {
-	state, err := r.step(ctx, "drain")
+// The server remembers maxTTL until it is opened.
+func (r *Reconfiguration) Drain(ctx context.Context, maxTTL time.Duration) (ReconfigureState, error) {
+	state, err := r.step(ctx, "drain", (maxTTL + time.Millisecond - 1).Milliseconds())
 	if err != nil || state.Phase != ReconfigureDrained {
 		return state, err
 	}
