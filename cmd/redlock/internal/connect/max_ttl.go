@@ -29,6 +29,11 @@ func (f MaxTTLFlag) CheckRange() error {
 	return cli.ErrorIf(f.MaxTTL < time.Millisecond, "--max-ttl %v must be at least 1ms", f.MaxTTL)
 }
 
+// IsMaxTTLGiven reports whether the user has set a [MaxTTLFlag], on the command line or in the environment.
+func IsMaxTTLGiven(parsed *kong.Context) bool {
+	return FlagOrigin(parsed, "max-ttl") == "--max-ttl" || trimVariable(os.Getenv(maxTTLVariable)) != ""
+}
+
 // ResolveMaxTTL is a [kong.ResolverFunc] that takes a [MaxTTLFlag] from REDLOCK_MAX_TTL. kong's own support for variables would
 // fail the command if the value does not fit. But a command line that works without the variable has to work with it too,
 // because one environment may serve a gateway and other commands.

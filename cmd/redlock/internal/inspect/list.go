@@ -13,13 +13,13 @@ import (
 
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/cli"
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/connect"
-	"github.com/quorumlock/quorumlock/redlock"
 )
 
 // ListCommand is redlock list.
 type ListCommand struct {
 	connect.NodesFlag
 	connect.GuardFlag
+	connect.MaxTTLFlag
 	All   bool          `help:"Also list locks of other libraries. This includes every string key with a TTL, such as cached values."`
 	Rate  int           `default:"10000" help:"Keys to scan per second on each node."`
 	Watch bool          `help:"Repeat until Ctrl-C."`
@@ -38,7 +38,7 @@ func (c ListCommand) Run(env *cli.Env, parsed *kong.Context) error {
 	if !c.Watch && connect.FlagOrigin(parsed, "every") == "--every" {
 		c.Warn(env.Stderr, "--every has no effect without --watch")
 	}
-	survey, err := c.NewSurvey(redlock.DefaultMaxTTL, c.GuardOption())
+	survey, err := c.NewSurvey(c.MaxTTL, c.GuardOption())
 	if err != nil {
 		return err
 	}

@@ -1,10 +1,14 @@
 package inspect
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"time"
 
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/cli"
+	"github.com/quorumlock/quorumlock/cmd/redlock/internal/connect"
+	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
@@ -46,6 +50,29 @@ func describeQuarantine(g redlock.NodeGuard) string {
 		return "in quarantine until you run redlock bootstrap --force" + why
 	}
 	return fmt.Sprintf("in quarantine for another %v%s", wholeSeconds(cli.Millis(g.Quarantine)), why)
+}
+
+// errUnknownMaxTTL is why a node is no witness that a lock is free.
+var errUnknownMaxTTL = errors.New("new, or restarted without its data, and no node knows the clients' MaxTTL: pass it as --max-ttl")
+
+// doubtFreeLocks replaces the nil error of each lock that is not held, if only a guess of MaxTTL says that the nodes' quarantine is
+// over. That is so if no node has stored a MaxTTL, and the user has given none.
+func doubtFreeLocks(ctx context.Context, v connect.View, found []redlock.Status, errs []error) {
+	guards, _ := v.Locker.Guards(ctx) // the caller notices if ctx is done
+	doubt := &quorum.MissError{Reason: quorum.Inconclusive, Size: len(guards), Need: quorum.Majority(len(guards))}
+	for _, g := range guards {
+		if g.Open || g.MaxTTL >= redlock.MinTTL {
+			return
+		}
+		if g.Err == nil {
+			doubt.Nodes = append(doubt.Nodes, &quorum.NodeError{Node: g.Node, Err: errUnknownMaxTTL})
+		}
+	}
+	for i, status := range found {
+		if len(doubt.Nodes) > 0 && errs[i] == nil && !status.Held {
+			errs[i] = fmt.Errorf("%w: %w", redlock.ErrNoQuorum, doubt)
+		}
+	}
 }
 
 // A causeDocument says why a replicated group is in quarantine.

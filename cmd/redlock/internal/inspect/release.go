@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/alecthomas/kong"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/cli"
@@ -20,18 +21,19 @@ import (
 type ReleaseCommand struct {
 	connect.NodesFlag
 	connect.GuardFlag
+	connect.MaxTTLFlag
 	Force bool `help:"Confirm the release. Without this flag, nothing is changed."`
 	cli.JSONFlag
 	Name string `arg:"" help:"Name of the lock."`
 }
 
 // Run releases the lock, whoever holds it.
-func (c ReleaseCommand) Run(env *cli.Env) error {
+func (c ReleaseCommand) Run(env *cli.Env, parsed *kong.Context) error {
 	if !c.Force {
 		return cli.ExitWith(cli.ExitUsage, fmt.Errorf(
 			"%q was not released: add --force to confirm, because its holder may keep working for a while", c.Name))
 	}
-	survey, err := c.NewSurvey(redlock.DefaultMaxTTL, c.GuardOption())
+	survey, err := c.NewSurvey(c.MaxTTL, c.GuardOption())
 	if err != nil {
 		return err
 	}
@@ -39,7 +41,7 @@ func (c ReleaseCommand) Run(env *cli.Env) error {
 	var r ReleaseDocument
 	err = survey.Read(env.Ctx, func(v connect.View) (attempted bool, err error) {
 		cli.SurviveHangup()
-		r, attempted, err = release(env.Ctx, v, c.Name)
+		r, attempted, err = release(env.Ctx, v, c.Name, connect.IsMaxTTLGiven(parsed))
 		return attempted, err
 	})
 	if err != nil {
@@ -49,14 +51,17 @@ func (c ReleaseCommand) Run(env *cli.Env) error {
 	if r.isNoLock() {
 		return cli.ExitWith(cli.ExitFailed, nil)
 	}
-	return cli.RequireQuorum(nil, r.Done())
+	return cli.RequireQuorum(nil, r.Done() && !r.mayBeLost())
 }
 
 // release releases the lock on all nodes that reply, whoever holds it. If the state of the lock depends on a node that may
 // still reply, release changes nothing, and attempted is false.
-func release(ctx context.Context, v connect.View, name string) (r ReleaseDocument, attempted bool, err error) {
+func release(ctx context.Context, v connect.View, name string, knowsMaxTTL bool) (r ReleaseDocument, attempted bool, err error) {
 	locker, nodes := v.Locker, v.Nodes
 	statuses, errs := statusesOf(ctx, v, []string{name}, true)
+	if !knowsMaxTTL {
+		doubtFreeLocks(ctx, v, statuses, errs)
+	}
 	found, err := statuses[0], errs[0]
 	if err != nil && !errors.Is(err, redlock.ErrNoQuorum) { // without a quorum, go on: found.Nodes says which nodes failed
 		return r, false, err
@@ -180,6 +185,11 @@ func (r ReleaseDocument) count(outcomes ...nodeOutcome) int {
 // Done reports whether the release succeeded on enough nodes that the previous holder cannot have a majority any more.
 func (r ReleaseDocument) Done() bool { return r.count(outcomeError, outcomeNoLock) < r.Majority }
 
+// mayBeLost reports whether no node has a key for the lock, although the lock may be held.
+func (r ReleaseDocument) mayBeLost() bool {
+	return r.unsure && r.count(outcomeReleased, outcomeChanged) == 0
+}
+
 // isNoLock reports whether a majority of the nodes store data under the name that cannot be a lock.
 func (r ReleaseDocument) isNoLock() bool { return r.count(outcomeNoLock) >= r.Majority }
 
@@ -227,7 +237,7 @@ func (r ReleaseDocument) summary() string {
 		return fmt.Sprintf("%q was released on %d of %d nodes. It was held by %s.", cli.Redact(r.Name), released, total, strings.Join(from, ", "))
 	case r.count(outcomeChanged) > 0:
 		return fmt.Sprintf("%q was just acquired by another client, which keeps it.", cli.Redact(r.Name))
-	case r.unsure:
+	case r.mayBeLost():
 		return fmt.Sprintf("%q may still be held: there is no key to delete, but nodes in quarantine may have lost it.", cli.Redact(r.Name))
 	}
 	return fmt.Sprintf("%q was already free.", cli.Redact(r.Name))

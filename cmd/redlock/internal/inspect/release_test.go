@@ -83,7 +83,7 @@ func releaseOf(t *testing.T, name string, nodes ...quorum.Node) ReleaseDocument 
 	t.Helper()
 	locker, err := connect.NewObserver(nodes, redlock.DefaultMaxTTL)
 	testkit.Must(t, err)
-	r, _, err := release(t.Context(), connect.View{Locker: locker, Nodes: nodes, Final: true}, name)
+	r, _, err := release(t.Context(), connect.View{Locker: locker, Nodes: nodes, Final: true}, name, true)
 	testkit.Must(t, errors.Join(err, locker.Close()))
 	return r
 }

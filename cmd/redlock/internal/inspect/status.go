@@ -8,6 +8,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/alecthomas/kong"
+
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/cli"
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/connect"
 	"github.com/quorumlock/quorumlock/quorum"
@@ -28,7 +30,7 @@ type StatusCommand struct {
 func (c StatusCommand) Validate() error { return connect.CheckPermits(c.Permits) }
 
 // Run reads the lock from the nodes and prints the result.
-func (c StatusCommand) Run(env *cli.Env) error {
+func (c StatusCommand) Run(env *cli.Env, parsed *kong.Context) error {
 	survey, err := c.NewSurvey(c.MaxTTL, c.GuardOption())
 	if err != nil {
 		return err
@@ -39,7 +41,7 @@ func (c StatusCommand) Run(env *cli.Env) error {
 		permits PermitsDocument
 	)
 	err = survey.Read(env.Ctx, func(v connect.View) (conclusive bool, err error) {
-		lock, permits, err = c.read(env.Ctx, v)
+		lock, permits, err = c.read(env.Ctx, v, connect.IsMaxTTLGiven(parsed))
 		return lock.Verdict.isConclusive() && permits.isConclusive(), err
 	})
 	switch {
@@ -52,8 +54,11 @@ func (c StatusCommand) Run(env *cli.Env) error {
 }
 
 // read returns the state of the lock and of its permits.
-func (c StatusCommand) read(ctx context.Context, v connect.View) (lock StatusDocument, permits PermitsDocument, err error) {
+func (c StatusCommand) read(ctx context.Context, v connect.View, knowsMaxTTL bool) (lock StatusDocument, permits PermitsDocument, err error) {
 	found, errs := permitStatuses(ctx, v, c.Name)
+	if !knowsMaxTTL {
+		doubtFreeLocks(ctx, v, found, errs)
+	}
 	asked := 1
 	if c.Permits != nil {
 		asked = *c.Permits
