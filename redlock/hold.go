@@ -148,11 +148,14 @@ func ignoreIfDone(ctx context.Context) context.Context {
 
 // confirmHold renews the internal lease of a hold that has just begun. held is false if the nodes certainly no longer had the
 // lock. The renewal stands in for the release, from whose replies Do learns that the lock was taken over during the work. If the
-// renewal fails, the hold goes on for as long as its lease is valid.
+// renewal fails for another reason, the hold goes on. That is an error only for a hold that the nodes should be keeping by now.
 func (l *Lease) confirmHold(ctx context.Context) (held bool, err error) {
+	needsRenewals := l.holdLeft(l.locker.now()) > l.locker.cfg.maxTTL
 	extendErr := l.claim.Extend(ignoreIfDone(ctx))
 	if err = l.finishExtend(extendErr); errors.Is(err, ErrLost) {
 		l.locker.holds.setNotBegun(err)
+	} else if needsRenewals {
+		err = nil
 	}
 	failure, failed := errors.AsType[*quorum.MissError](extendErr)
 	return !failed || !isDenied(failure), err

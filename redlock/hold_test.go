@@ -2,6 +2,7 @@ package redlock_test
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strings"
 	"testing"
@@ -185,6 +186,77 @@ func TestMinHold_LateRenewalDoesNotProlongHold(t *testing.T) {
 		f.nodes[4].Delay(0, 0)
 		mustRelease(t, lease)
 		sleep(4 * time.Second)
+		f.wantNoKeys()
+	})
+}
+
+// holds are the options for a hold that outlasts the TTL, but fits in MaxTTL.
+var holds = map[string]redlock.AcquireOption{
+	"WithMinHold": redlock.WithMinHold(25 * time.Second), "WithRenewedHold": redlock.WithRenewedHold(25 * time.Second),
+}
+
+func TestHold_SurvivesLossOfEveryRelease(t *testing.T) {
+	inBubbles(t, holds, func(t *testing.T, f *fleet, hold redlock.AcquireOption) {
+		l := f.seen(func(n quorum.Node) quorum.Node {
+			return interceptedNode{n, func(ctx context.Context, batch []quorum.Op) []quorum.Answer {
+				if batch[0].Kind == quorum.Release {
+					return failed(batch, errors.New("connection reset"))
+				}
+				return n.Ask(ctx, batch)
+			}}
+		}, redlock.WithHooks(quietHooks()))
+		leases := mustTryAll(t, l, []string{"job", "other"}, hold)
+		if left := leases.Remaining(); left > redlock.DefaultTTL {
+			t.Errorf("the leases are valid for %v, want at most the TTL", left)
+		}
+		wantIs(t, "Release", leases.Release(t.Context()), redlock.ErrNoQuorum)
+		f.close(l)
+		sleep(24 * time.Second)
+		_, err := f.locker().TryAcquire(t.Context(), "job")
+		wantIs(t, "TryAcquire before the end of the hold", err, redlock.ErrHeld)
+	})
+}
+
+func TestRenewedHold_GoesOnUntilNodesReplyAgain(t *testing.T) {
+	inBubble(t, func(t *testing.T, f *fleet) {
+		l, end := f.locker(redlock.WithHooks(quietHooks())), time.Now().Add(25*time.Second)
+		lease := mustTry(t, l, "job", holds["WithRenewedHold"])
+		f.each(5, func(n *memnode.Node) { n.Refuse(errors.New("connection refused")) })
+		wantIs(t, "Release", lease.Release(t.Context()), redlock.ErrNoQuorum)
+		time.AfterFunc(2*time.Second, func() { f.each(5, func(n *memnode.Node) { n.Refuse(nil) }) })
+		if len(l.Leases()) != 1 {
+			t.Error("the Locker does not renew the hold")
+		}
+		wantHeldUntil(t, f, end)
+	})
+}
+
+func TestRelease_ReportsNoHoldThatMajorityLacks(t *testing.T) {
+	for name, hold := range holds {
+		// Two nodes lack the key, and one more fails.
+		inBubbles(t, map[string]func(*memnode.Node){
+			name + "/cut off": (*memnode.Node).Cut, name + "/without the key": func(n *memnode.Node) { n.Drop("job") },
+		}, func(t *testing.T, f *fleet, fault func(*memnode.Node)) {
+			lease := mustTry(t, f.locker(redlock.WithHooks(quietHooks())), "job", hold)
+			f.each(2, func(n *memnode.Node) { n.Drop("job") })
+			fault(f.nodes[2])
+			if err := lease.Release(t.Context()); !errors.Is(err, redlock.ErrNoQuorum) && !errors.Is(err, redlock.ErrLost) {
+				t.Errorf("Release = %v, want ErrNoQuorum or ErrLost", err)
+			}
+		})
+	}
+}
+
+func TestHold_SurvivesReleaseOfLostLease(t *testing.T) {
+	inBubbles(t, holds, func(t *testing.T, f *fleet, hold redlock.AcquireOption) {
+		lease := mustTry(t, f.locker(redlock.WithHooks(quietHooks())), "job", hold)
+		f.each(3, func(n *memnode.Node) { n.Drop("job") })
+		wantIs(t, "Extend", lease.Extend(t.Context()), redlock.ErrLost)
+		wantIs(t, "Release", lease.Release(t.Context()), redlock.ErrLost)
+		if sleep(24 * time.Second); f.nodesWithKeys() != 2 {
+			t.Errorf("%d nodes have the key before the end of the hold, want 2", f.nodesWithKeys())
+		}
+		sleep(time.Second)
 		f.wantNoKeys()
 	})
 }

@@ -151,3 +151,74 @@ func TestRecover_KeepsTimeThatOnlyOpenNodesKnowOf(t *testing.T) {
 		wantIs(t, "TryAcquire before the earlier lease would have expired", err, redlock.ErrHeld)
 	})
 }
+
+// The previous holder relies on the three nodes that have its extension. One of them misses the takeover, and another client
+// reads too little time from the others.
+func TestRecover_BringsNoExpiryForward(t *testing.T) {
+	inBubble(t, func(t *testing.T, f *fleet) {
+		label := redlock.WithHolder("worker")
+		mustDetach(t, mustTry(t, f.locker(), "job", label, redlock.WithTTL(30*time.Second)))
+		synctest.Wait()
+		f.each(2, func(n *memnode.Node) { n.Put("job", n.Keys()[0].Value, time.Second) })
+		f.nodes[4].Cut()
+		short := f.locker(redlock.WithTTL(2*time.Second), redlock.WithMaxTTL(2*time.Second), redlock.WithHooks(quietHooks()))
+		mustDetach(t, mustRecover(t, short, "job", label))
+		sleep(time.Second)
+		f.nodes[4].Restore()
+		sleep(25 * time.Second)
+		if n := f.nodesWithKeys(); n != 3 {
+			t.Errorf("%d nodes have the key before the earlier lease would have expired, want 3", n)
+		}
+	})
+}
+
+func TestRecover_IgnoresStillHeldIfItSearchesPermits(t *testing.T) {
+	inBubble(t, func(t *testing.T, f *fleet) {
+		opts := []redlock.AcquireOption{redlock.WithHolder("worker"), redlock.WithoutToken(), redlock.WithStillHeld()}
+		mustDetach(t, mustTry(t, f.locker(), redlock.PermitName("pool", 1), opts...))
+		synctest.Wait()
+		f.each(5, (*memnode.Node).NewRun)
+		l := f.locker(redlock.WithHooks(quietHooks()))
+		if _, err := l.Recover(t.Context(), "pool", append(opts, redlock.WithPermits(2))...); !isQuarantine(err) {
+			t.Errorf("Recover with several permits: %v, want a QuarantineError", err)
+		}
+		mustRecover(t, l, redlock.PermitName("pool", 1), opts...)
+	})
+}
+
+func TestConfirmTicket_NeedsOpenNodesUnlessAnyPermitWillDo(t *testing.T) {
+	type test struct {
+		// acquire and recover are the options of the acquisition, and of a later Recover if that is not nil.
+		acquire, recover, confirm redlock.AcquireOption
+		fault                     func(*memnode.Node)
+		passes                    bool
+	}
+	anySlot, stillHeld, other := redlock.WithAnySlot(), redlock.WithStillHeld(), redlock.WithHomeFirst()
+	inBubbles(t, map[string]test{
+		"any permit will do":           {acquire: anySlot, confirm: stillHeld, passes: true},
+		"a node has lost the key":      {acquire: anySlot, confirm: stillHeld, fault: (*memnode.Node).Wipe, passes: true},
+		"a takeover keeps the mark":    {acquire: anySlot, recover: anySlot, confirm: stillHeld, passes: true},
+		"the caller asserts nothing":   {acquire: anySlot},
+		"the holder may use its slot":  {confirm: stillHeld},
+		"a takeover adds no mark":      {recover: anySlot, confirm: stillHeld},
+		"a takeover can drop the mark": {acquire: anySlot, recover: other, confirm: stillHeld},
+		"a node does not reply":        {acquire: anySlot, confirm: stillHeld, fault: (*memnode.Node).Cut},
+		"a node has another lease":     {acquire: anySlot, confirm: stillHeld, fault: func(n *memnode.Node) { n.Put("pool", "rival", time.Minute) }},
+	}, func(t *testing.T, f *fleet, tc test) {
+		l := f.locker(redlock.WithHolder("worker"), redlock.WithHooks(quietHooks()))
+		ticket := mustDetach(t, mustTry(t, l, "pool", tc.acquire))
+		if tc.recover != nil {
+			ticket = mustDetach(t, mustRecover(t, l, "pool", tc.recover))
+		}
+		if left, err := l.ConfirmTicket(t.Context(), ticket, tc.confirm); err != nil || left != redlock.DefaultTTL {
+			t.Errorf("ConfirmTicket on open nodes = %v, %v; want the TTL", left, err)
+		}
+		synctest.Wait()
+		if f.each(5, (*memnode.Node).NewRun); tc.fault != nil {
+			tc.fault(f.nodes[4])
+		}
+		if left, err := l.ConfirmTicket(t.Context(), ticket, tc.confirm); left != 0 || tc.passes && err != nil || !tc.passes && !isQuarantine(err) {
+			t.Errorf("ConfirmTicket in quarantine = %v, %v; want 0, and a QuarantineError: %v", left, err, !tc.passes)
+		}
+	})
+}

@@ -147,6 +147,14 @@ var guardChecks = given((*client).wipe, checks{
 			a.Errorf("MaxCounter = %d, want at least the issued token 5001", top)
 		}
 	},
+	"a counter is read only from an open node, and is at least the floor": func(a *client) {
+		a.wantToken(1000, a.hinted(1000, a.op(quorum.Acquire, long)))
+		read := a.raiseTo(1)
+		read.Resumes = true
+		a.wantClosed(read)
+		a.open(quorum.Opening{Floor: 5000})
+		a.wantToken(5000, a.guarded(read))
+	},
 	"another size is refused only within the same fleet": func(a *client) {
 		a.open(quorum.Opening{})
 		guard := *a.guard

@@ -15,6 +15,14 @@ var handOverChecks = checks{
 
 	"adds no TTL to a persistent key that has the next value": granted(foreign(endless), quorum.HandOver, time.Second, foreign(endless)),
 
+	"a takeover never shortens the TTL": func(a *client) {
+		takeOver := a.handOver(long)
+		takeOver.Resumes = true
+		for _, ttl := range []struct{ before, after time.Duration }{{3 * long, 3 * long}, {time.Minute, long}, {endless, long}} {
+			a.store(own(ttl.before))
+			a.wantGranted(takeOver, foreign(ttl.after))
+		}
+	},
 	"the old value is gone": func(a *client) {
 		a.store(own(long))
 		a.want(quorum.Mine, a.handOver(long))

@@ -8,6 +8,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/quorum"
+	"github.com/quorumlock/quorumlock/quorum/internal/rules"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/redisserver"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
@@ -172,4 +173,95 @@ func TestObserveOnly_DoesNotStoreItsNodeCountOrMaxTTLOnServer(t *testing.T) {
 		t.Errorf("MaxTTL = %v, want 1s: only the observer asked for more", s.MaxTTL)
 	}
 	wantError(t, greet(1, time.Second, true), "FLEET", true, "one of 3 nodes")
+}
+
+// greeter returns a function that sends an operation to a server on a new connection.
+func greeter(t *testing.T, server *redisserver.Server) func(observer bool, op quorum.Op) quorum.GuardState {
+	return func(observer bool, op quorum.Op) quorum.GuardState {
+		t.Helper()
+		node := open(t, &redis.Options{Addr: server.Addr()})
+		if observer {
+			node.ObserveOnly()
+		}
+		answer := ask(t, node, patience, op)
+		if answer.Guard == nil {
+			t.Fatalf("%v: %+v, want a guard state", op.Kind, answer)
+		}
+		return *answer.Guard
+	}
+}
+
+func TestGuardScript_OpensExactlyIfMayOpen(t *testing.T) {
+	t.Parallel()
+	const maxTTL, age = time.Minute, time.Hour
+	server := quorumtest.RedisServer(t)
+	send, plain := greeter(t, server), plainClient(t, &redis.Options{Addr: server.Addr()})
+	guard := &quorum.Guard{MaxTTL: maxTTL, Size: 1}
+	state := send(false, quorum.Op{Kind: quorum.Hello, Guard: guard})
+	process := rules.Process{Run: state.RunID, FirstAsked: state.FirstAsked - age, Now: state.FirstAsked, MaxTTL: maxTTL}
+	for _, observer := range []bool{false, true} {
+		for _, proof := range []rules.Proof{{Run: process.Run}, {Run: "another"}, {Run: process.Run, FirstAsked: time.Second}} {
+			proof.FirstAsked += process.FirstAsked
+			for _, proof.Wait = range []time.Duration{0, maxTTL / 2, maxTTL, 2 * age} {
+				testkit.Must(t, plain.HSet(t.Context(), "redlock:meta", "open", "0", "born", process.FirstAsked.Microseconds()).Err())
+				opening := &quorum.Opening{RunID: proof.Run, FirstAsked: proof.FirstAsked, Wait: proof.Wait}
+				got := send(observer, quorum.Op{Kind: quorum.Open, Guard: guard, Opening: opening}).Open
+				if want := rules.MayOpen(observer, process, proof); got != want {
+					t.Errorf("observer %v with %+v: the server is open: %v, want %v", observer, proof, got, want)
+				}
+			}
+		}
+	}
+}
+
+func TestTrustPersistence_IsDecidedByFirstLockClient(t *testing.T) {
+	t.Parallel()
+	type client struct{ observes, trusts bool }
+	var (
+		trusting, wary                 = client{trusts: true}, client{}
+		trustingObserver, waryObserver = client{observes: true, trusts: true}, client{observes: true}
+		appendOnly                     = redisserver.WithPersistence()
+	)
+	for name, tc := range map[string]struct {
+		config redisserver.Option
+		// runs has the clients that connect after each restart, in order.
+		runs [][]client
+		open bool
+	}{
+		"a trusting client":                  {appendOnly, [][]client{{trusting}}, true},
+		"without an append-only file":        {snapshots, [][]client{{trusting}}, false},
+		"an observer, without that file":     {snapshots, [][]client{{waryObserver, trusting}}, false},
+		"an observer does not open":          {appendOnly, [][]client{{trustingObserver}}, false},
+		"an observer does not open for wary": {appendOnly, [][]client{{trustingObserver, wary}}, false},
+		"an observer imposes no quarantine":  {appendOnly, [][]client{{waryObserver, trusting}}, true},
+		"an observer between two restarts":   {appendOnly, [][]client{{waryObserver}, {trusting}}, true},
+		"a wary client has decided":          {appendOnly, [][]client{{waryObserver, wary, trusting}}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := newRestarter(t, longEnough, tc.config)
+			var state quorum.GuardState
+			for _, clients := range tc.runs {
+				testkit.Must(t, r.plain.Save(t.Context()).Err())
+				r.crash()
+				for _, c := range clients {
+					guard := &quorum.Guard{MaxTTL: longEnough, Size: 1, Trust: c.trusts}
+					state = greeter(t, r.server)(c.observes, quorum.Op{Kind: quorum.Hello, Guard: guard})
+				}
+			}
+			if state.Open != tc.open {
+				t.Errorf("the server is open: %v, want %v", state.Open, tc.open)
+			}
+		})
+	}
+}
+
+func TestTrialLock_StoresNoMaxTTL(t *testing.T) {
+	t.Parallel()
+	server := quorumtest.RedisServer(t)
+	trial := quorum.Op{Kind: quorum.Acquire, Key: "trial", Value: "me", TTL: time.Millisecond, TokenHint: 1, MaxTTL: time.Millisecond}
+	wantVerdict(t, ask(t, open(t, &redis.Options{Addr: server.Addr()}), patience, trial), quorum.Mine)
+	if state := greeter(t, server)(true, quorum.Op{Kind: quorum.Hello, Guard: &quorum.Guard{MaxTTL: time.Hour, Size: 1}}); state.MaxTTL != 0 {
+		t.Errorf("the server has stored a MaxTTL of %v, want none", state.MaxTTL)
+	}
 }

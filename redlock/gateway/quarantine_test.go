@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/quorum"
+	"github.com/quorumlock/quorumlock/quorum/memnode"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 )
@@ -32,7 +33,7 @@ const setLock = "SET @ one NX PX 100000"
 var holders = map[string]holderCommands{
 	"lock":      {"LOCK.ACQUIRE @ one 100000", "LOCK.EXTEND @ one 200000", "LOCK.RELEASE @ one", ":1"},
 	"permit":    {"LOCK.ACQUIRE @ one 100000 PERMITS 2", "LOCK.EXTEND @ one 200000 PERMITS 2", "LOCK.RELEASE @ one PERMITS 2", ":1"},
-	"redis-py":  {setLock, "EVAL {redis-py: extend} 1 @ one 200000 0", "EVAL {redis-py: release} 1 @ one", ":1"},
+	"redis-py":  {setLock, "EVAL {redis-py: extend} 1 @ one 200000 1", "EVAL {redis-py: release} 1 @ one", ":1"},
 	"reacquire": {setLock, "EVAL {redis-py: reacquire} 1 @ one 200000", "DEL @", ":1"},
 	"redsync":   {setLock, "EVAL {redsync: extend} 1 @ one 200000", "EVAL {redsync: unlock} 1 @ one", ":1"},
 	"setnx":     {setLock, "EVAL {redsync: extend or lock} 1 @ one 200000", "EVAL {Laravel: release} 1 @ one", ":1"},
@@ -155,20 +156,26 @@ func (n *releaseDropper) Ask(ctx context.Context, batch []quorum.Op) []quorum.An
 	return n.Node.Ask(ctx, batch)
 }
 
+// clientWithReleaseDropper is restartableClient for a gateway whose releases to one node can be dropped.
+func (f *fleet) clientWithReleaseDropper(node int) (*groupClient, *releaseDropper) {
+	var nodes []quorum.Node
+	for _, node := range f.nodes {
+		nodes = append(nodes, node.Connect())
+	}
+	dropper := &releaseDropper{Node: nodes[node]}
+	nodes[node] = dropper
+	l, err := redlock.NewWithNodes(nodes, redlock.WithMaxTTL(10*time.Minute), redlock.WithClock(f.clock))
+	testkit.Must(f.t, err)
+	f.t.Cleanup(func() { _ = l.Close() })
+	s := f.serve(l)
+	return &groupClient{s.dialDatabase1(), s}, dropper
+}
+
 // The gateway shortens a lock with a release that keeps the key for a while, and repeats that release until the node replies.
 func TestQuarantineOfIndependentNodes_DelayedShorteningDoesNotUndoRenewal(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, f *fleet) {
-		var nodes []quorum.Node
-		for _, node := range f.nodes {
-			nodes = append(nodes, node.Connect())
-		}
-		late := &releaseDropper{Node: nodes[2]}
-		nodes[2] = late
-		l, err := redlock.NewWithNodes(nodes, redlock.WithMaxTTL(10*time.Minute), redlock.WithClock(f.clock))
-		testkit.Must(t, err)
-		t.Cleanup(func() { _ = l.Close() })
-		s := f.serve(l)
-		first, second := &groupClient{s.dialDatabase1(), s}, f.restartableClient()
+		first, late := f.clientWithReleaseDropper(2)
+		second := f.restartableClient()
 
 		first.expect(t, "SET job one NX PX 100000", "+OK")
 		f.restart(0, 2)
@@ -187,20 +194,113 @@ func TestQuarantineOfIndependentNodes_DelayedShorteningDoesNotUndoRenewal(t *tes
 	})
 }
 
-func TestQuarantineOfIndependentNodes_AddedTimeCountsFromExtensionThatNodesLost(t *testing.T) {
+// snapshot returns a function that restarts the first nodes with the keys that they have now.
+func (f *fleet) snapshot(nodes int) (crash func()) {
+	synctest.Wait()
+	keys := make([][]memnode.Held, nodes)
+	for i := range keys {
+		keys[i] = f.nodes[i].Keys()
+	}
+	return func() {
+		f.restart(nodes, 0)
+		for i, node := range f.nodes[:nodes] {
+			for _, held := range node.Keys() {
+				node.Drop(held.Key)
+			}
+			for _, held := range keys[i] {
+				node.Put(held.Key, held.Value, held.Remaining)
+			}
+		}
+	}
+}
+
+func TestQuarantineOfIndependentNodes_TimeIsAddedOnlyToThatOfOpenNodes(t *testing.T) {
+	const add = "EVAL {redis-py: extend} 1 job one 100000 0"
+	for crashed, want := range map[int]string{2: ":1", 3: inQuarantine} {
+		inVirtualTime(t, func(t *testing.T, f *fleet) {
+			at := f.restartableClient()
+			at.expect(t, "SET job one NX PX 100000", "+OK")
+			crash := f.snapshot(crashed)
+			at.expect(t, add, ":1")
+			crash()
+			at.expect(t, add, want)
+			if n := f.nodesKeeping(295 * time.Second); want == ":1" && n < 3 {
+				t.Errorf("%d nodes keep the lock for three times 100 s, want a majority", n)
+			}
+		})
+	}
+}
+
+// The owner has got its first permit at one gateway, and has moved to another permit at another gateway.
+func TestQuarantineOfIndependentNodes_StaleSlotIsNotExtended(t *testing.T) {
+	for _, where := range []string{"first gateway", "other gateway"} {
+		t.Run(where, func(t *testing.T) {
+			inVirtualTime(t, func(t *testing.T, f *fleet) {
+				at, other := f.restartableClient(), f.restartableClient()
+				at.expect(t, "LOCK.ACQUIRE pool ann 100000 PERMITS 2 SLOT", "")
+				crash := f.snapshot(5)
+				first := f.nodes[0].Keys()[0].Key
+				other.expect(t, "LOCK.RELEASE pool ann PERMITS 2", ":1")
+				other.expect(t, "LOCK.ACQUIRE "+first+" bob 100000", ":1")
+				other.expect(t, "LOCK.ACQUIRE pool ann 100000 PERMITS 2 SLOT", "")
+				if crash(); where == "other gateway" {
+					at = other
+				}
+				at.expect(t, "LOCK.EXTEND pool ann 200000 PERMITS 2", inQuarantine)
+				if n := f.nodesKeeping(150 * time.Second); n > 0 {
+					t.Errorf("%d nodes have extended the stale permit", n)
+				}
+			})
+		})
+	}
+}
+
+func TestQuarantineOfIndependentNodes_PermitWithSlotIsExtendedByItsName(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, f *fleet) {
 		at := f.restartableClient()
-		at.expect(t, "SET job one NX PX 100000", "+OK")
-		synctest.Wait()
-		snapshot := f.nodes[0].Keys()[0]
-		at.expect(t, "EVAL {redis-py: extend} 1 job one 100000 0", ":1")
+		at.expect(t, "LOCK.ACQUIRE pool ann 100000 PERMITS 2 SLOT", "")
 		f.restart(5, 0)
-		for _, node := range f.nodes {
-			node.Put(snapshot.Key, snapshot.Value, snapshot.Remaining)
-		}
-		at.expect(t, "EVAL {redis-py: extend} 1 job one 100000 0", ":1")
-		if n := f.nodesKeeping(295 * time.Second); n != 5 {
-			t.Errorf("%d nodes keep the lock for three times 100 s, want all", n)
+		at.expect(t, "LOCK.EXTEND "+f.nodes[0].Keys()[0].Key+" ann 200000", ":1")
+	})
+}
+
+// The release of the owner's earlier lease reaches the third node only after the owner has renewed that lease's stale copy.
+func TestQuarantineOfIndependentNodes_DelayedReleaseDoesNotUndoRenewal(t *testing.T) {
+	for _, isCached := range []bool{false, true} {
+		inVirtualTime(t, func(t *testing.T, f *fleet) {
+			first, late := f.clientWithReleaseDropper(2)
+			second := f.restartableClient()
+			if first.expect(t, "LOCK.ACQUIRE job ann 100000", ":1"); isCached {
+				second.expect(t, "LOCK.EXTEND job ann 100000", ":1")
+			}
+			crash := f.snapshot(2)
+			late.dropping.Store(true)
+			first.expect(t, "LOCK.RELEASE job ann", ":1")
+			first.expect(t, "LOCK.ACQUIRE job ann 100000", ":1")
+			crash()
+			second.expect(t, "LOCK.EXTEND job ann 200000", ":1")
+			late.dropping.Store(false)
+			time.Sleep(2 * time.Second)
+			if n := f.nodesKeeping(150 * time.Second); n < 3 {
+				t.Errorf("cached %v: %d nodes keep the extended lock, want a majority", isCached, n)
+			}
+		})
+	}
+}
+
+// The third node misses the takeover of a repeated acquisition, whose TTL is shorter than the time that the owner has left.
+func TestRepeatedAcquire_KeepsEarlierValueOnNodeThatMissedIt(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, f *fleet) {
+		at := f.restartableClient()
+		at.expect(t, "LOCK.ACQUIRE job ann 100000", ":1")
+		synctest.Wait()
+		f.nodes[2].Refuse(errors.New("connection refused"))
+		at.expect(t, "LOCK.ACQUIRE job ann 10000", ":1")
+		synctest.Wait()
+		f.nodes[2].Refuse(nil)
+		time.Sleep(5 * time.Second)
+		if n := f.nodesKeeping(90 * time.Second); n != 5 {
+			t.Errorf("%d nodes keep the lock for the earlier TTL, want all", n)
 		}
 	})
 }

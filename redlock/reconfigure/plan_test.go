@@ -69,7 +69,10 @@ func TestOpening_NewNodesGetMinimumTokenCoveringAllTokensAndClocks(t *testing.T)
 func TestWait_ForOldLeasesCoversLargestMaxTTLOfAnyNode(t *testing.T) {
 	f := newFleet("kk", redisnode.ReconfigureWaiting, redisnode.ReconfigureWaiting)
 	f[1].MaxTTL, f[0].Passed, f[1].Passed = 20*time.Second, 5*time.Second, time.Second
-	wait := f.wait(10*time.Second, clock.Drift{Rate: 0.1, Step: time.Second})
+	c := change{Settings: Settings{MaxTTL: 10 * time.Second, Drift: clock.Drift{Rate: 0.1, Step: time.Second}}}
+	c.wait(f)
+	f[1].MaxTTL = 0 // the node has lost its data
+	wait := c.wait(f)
 	if want := 23*time.Second + clock.Granularity; wait != want {
 		t.Errorf("wait %v, want %v for the longest lease of any client", wait, want)
 	}

@@ -46,6 +46,19 @@ func newLocker(t *testing.T, servers ...*redisserver.Server) *redlock.Locker {
 	return l
 }
 
+func plainClient(t *testing.T, server *redisserver.Server) *redis.Client {
+	client := redis.NewClient(&redis.Options{Addr: server.Addr(), ReadTimeout: time.Minute})
+	t.Cleanup(func() { _ = client.Close() })
+	return client
+}
+
+// isOpen reports whether the server's present process votes.
+func isOpen(t *testing.T, server *redisserver.Server) bool {
+	client := plainClient(t, server)
+	open := client.HGet(t.Context(), "redlock:meta", "open").Val()
+	return open != "" && strings.Contains(client.Info(t.Context(), "server").Val(), "run_id:"+open+"\r")
+}
+
 func settings(from, to []*redisserver.Server) reconfigure.Settings {
 	s := reconfigure.Settings{MaxTTL: maxTTL}
 	s.From, s.To = optionsOf(from...), optionsOf(to...)

@@ -6,14 +6,13 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
-
-	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/redisserver"
@@ -25,11 +24,11 @@ import (
 // saving makes a server save its data when it stops.
 var saving = redisserver.WithConfig("--save", "3600", "1")
 
-// newSavingFleet starts n servers that vote and save their data when they stop.
-func newSavingFleet(t *testing.T, n int, opts ...redisserver.Option) []*redisserver.Server {
+// newSavingFleet starts n servers that vote, have stored this MaxTTL, and save their data when they stop.
+func newSavingFleet(t *testing.T, n int, maxTTL time.Duration, opts ...redisserver.Option) []*redisserver.Server {
 	t.Helper()
 	servers := quorumtest.Fleet(t, n, append(opts, saving)...)
-	l, err := redlock.New(optionsOf(servers...), redlock.WithEvenNodes())
+	l, err := redlock.New(optionsOf(servers...), redlock.WithEvenNodes(), redlock.WithTTL(maxTTL), redlock.WithMaxTTL(maxTTL))
 	testkit.Must(t, err)
 	defer l.Close()
 	testkit.Must(t, l.Bootstrap(t.Context()))
@@ -56,18 +55,19 @@ func TestProveRestart_RollingRestartDoesNotDisturbClients(t *testing.T) {
 		t.Parallel()
 	}
 	const clients = 8
-	rounds, longest := 1, 20*time.Second // longest is the longest allowed time without a grant; it is less than a quarantine
+	const ttl = redlock.DefaultTTL
+	rounds, longest := 1, ttl-time.Second // longest is the longest allowed time without a grant; it is less than a quarantine
 	if testkit.FullRun() {
-		rounds, longest = 10, time.Second
+		rounds, longest = 3, time.Second
 	}
-	servers := newSavingFleet(t, 3)
+	servers := newSavingFleet(t, 3, ttl)
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
 	var all sync.WaitGroup
 	var inside, taken atomic.Int64
 	var pause grants
 	for i := range clients {
-		l, err := redlock.New(optionsOf(servers...))
+		l, err := redlock.New(optionsOf(servers...), redlock.WithMaxTTL(ttl))
 		testkit.Must(t, err)
 		t.Cleanup(func() { _ = l.Close() })
 		held, err := l.Acquire(ctx, fmt.Sprint("held by ", i))
@@ -99,14 +99,7 @@ func TestProveRestart_RollingRestartDoesNotDisturbClients(t *testing.T) {
 	began := time.Now()
 	for i := range rounds * len(servers) {
 		node := i % len(servers)
-		err := reconfigure.Restart(ctx, reconfigure.Restarting{
-			Nodes: optionsOf(servers...), Node: node, Start: starts(servers[node]),
-			Progress: func(e reconfigure.RestartEvent) {
-				if e.Quarantine {
-					t.Errorf("node %d is in quarantine: %v", node, e.Reason)
-				}
-			},
-		})
+		err := reconfigure.Restart(ctx, reconfigure.Restarting{Nodes: optionsOf(servers...), Node: node, Start: starts(servers[node])})
 		if err != nil {
 			t.Error(err)
 			break
@@ -145,7 +138,7 @@ func TestRestart_RefusesToBreakQuorumUnlessOutageIsAllowed(t *testing.T) {
 		disrupt func(t *testing.T, servers []*redisserver.Server)
 		why     string
 	}{
-		"a fleet of one": {nodes: 1, why: "0 of 1 nodes are not a majority"},
+		"a fleet of one": {nodes: 1, why: "quarantine of 500ms after it, because the remaining 0 of 1 nodes are not a majority: to accept that pause, pass --force"},
 		"a fleet of two": {nodes: 2, why: "1 of 2 nodes are not a majority"},
 		"another node is down": {3, func(t *testing.T, servers []*redisserver.Server) {
 			testkit.Must(t, servers[1].Kill())
@@ -158,7 +151,7 @@ func TestRestart_RefusesToBreakQuorumUnlessOutageIsAllowed(t *testing.T) {
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			servers := newSavingFleet(t, tc.nodes)
+			servers := newSavingFleet(t, tc.nodes, maxTTL)
 			if tc.disrupt != nil {
 				tc.disrupt(t, servers)
 			}
@@ -179,34 +172,75 @@ func TestRestart_RefusesToBreakQuorumUnlessOutageIsAllowed(t *testing.T) {
 	}
 }
 
-// A node that comes back without its data is put in quarantine. Restart reports that, and returns only when the node votes
-// again.
-func TestRestart_WaitsUntilQuarantineEndsIfNodeLostItsData(t *testing.T) {
+// No client is running, so Restart has to open the node itself. The node may come back without the stored MaxTTL.
+func TestRestart_WaitsForWholeQuarantine(t *testing.T) {
 	t.Parallel()
-	servers := quorumtest.Fleet(t, 3, saving)
-	testkit.Must(t, newLocker(t, servers...).Bootstrap(t.Context()))
-	client := redis.NewClient(optionsOf(servers[2])[0])
-	defer client.Close()
-	folder, err := client.ConfigGet(t.Context(), "dir").Result()
-	testkit.Must(t, err)
-	s := reconfigure.Restarting{Nodes: optionsOf(servers...), Node: 2}
-	s.Start = func(ctx context.Context) error {
-		for servers[2].Alive() {
-			<-time.After(time.Millisecond)
+	const maxTTL = 5 * time.Second
+	for name, losesData := range map[string]bool{"with its data": false, "without its data": true} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			servers := newSavingFleet(t, 1, maxTTL)
+			client := plainClient(t, servers[0])
+			folder, err := client.ConfigGet(t.Context(), "dir").Result()
+			testkit.Must(t, err)
+			var stopped time.Time
+			s := reconfigure.Restarting{Nodes: optionsOf(servers...), Outage: true, Patience: maxTTL - time.Second}
+			s.Start = func(ctx context.Context) error {
+				testkit.Eventually(t, "the server has exited", func() bool { return !servers[0].Alive() })
+				if stopped = time.Now(); losesData {
+					testkit.Must(t, os.Remove(filepath.Join(folder["dir"], "dump.rdb")))
+				}
+				return starts(servers[0])(ctx)
+			}
+			var events []reconfigure.RestartEvent
+			s.Progress = func(e reconfigure.RestartEvent) {
+				if events = append(events, e); e.Votes && time.Since(stopped) < maxTTL {
+					t.Errorf("the node votes after %v, want at least %v", time.Since(stopped), maxTTL)
+				}
+			}
+			testkit.Must(t, reconfigure.Restart(t.Context(), s))
+			if len(events) != 3 || !events[0].Stopped || !events[1].Quarantine || events[1].Left <= 0 || events[1].Reason == nil || !events[2].Votes {
+				t.Errorf("events = %+v, want Stopped, Quarantine and Votes, in that order", events)
+			}
+			if !isOpen(t, servers[0]) {
+				t.Error("the node is not open")
+			}
+		})
+	}
+}
+
+// The nodes have no MaxTTL, and look unused.
+func TestRestart_OpensNoNodeThatHasLostItsData(t *testing.T) {
+	t.Parallel()
+	servers := newSavingFleet(t, 3, time.Minute)
+	for _, server := range servers {
+		testkit.Must(t, plainClient(t, server).FlushAll(t.Context()).Err())
+	}
+	for _, outage := range []bool{false, true, false} {
+		err := reconfigure.Restart(t.Context(), reconfigure.Restarting{Nodes: optionsOf(servers...), Outage: outage, Start: starts(servers[0])})
+		if err == nil || !strings.Contains(err.Error(), "until a client that acquires locks ends it") {
+			t.Errorf("Restart = %v, want a refusal that asks for a client", err)
 		}
-		return errors.Join(os.Remove(filepath.Join(folder["dir"], "dump.rdb")), starts(servers[2])(ctx))
 	}
-	var events []reconfigure.RestartEvent
-	s.Progress = func(e reconfigure.RestartEvent) { events = append(events, e) }
+	if slices.ContainsFunc(servers, func(server *redisserver.Server) bool { return isOpen(t, server) }) {
+		t.Error("a node was opened")
+	}
+}
+
+func TestRestart_LeavesDecisionToClientsThatTrustPersistence(t *testing.T) {
+	t.Parallel()
+	const maxTTL = time.Hour
+	servers := newSavingFleet(t, 1, maxTTL, redisserver.WithPersistence())
+	s := reconfigure.Restarting{Nodes: optionsOf(servers...), Outage: true, Start: starts(servers[0])}
+	s.Progress = func(e reconfigure.RestartEvent) {
+		if e.Quarantine { // Restart has connected before any client
+			l, err := redlock.New(optionsOf(servers...), redlock.WithMaxTTL(maxTTL), redlock.WithGuard(redlock.GuardTrustPersistence))
+			testkit.Must(t, err)
+			defer l.Close()
+			testkit.Must(t, l.Do(t.Context(), "job", func(context.Context, *redlock.Lease) error { return nil }, redlock.WithMaxWait(time.Minute)))
+		}
+	}
 	testkit.Must(t, reconfigure.Restart(t.Context(), s))
-	if len(events) != 3 || !events[0].Stopped || !events[1].Quarantine || events[1].Left <= 0 || events[1].Reason == nil || !events[2].Votes {
-		t.Errorf("events = %+v, want Stopped, Quarantine and Votes, in that order", events)
-	}
-	guards, err := newLocker(t, servers...).Guards(t.Context())
-	testkit.Must(t, err)
-	if !guards[2].Open {
-		t.Errorf("guard state = %+v, want an open node", guards[2])
-	}
 }
 
 func TestRestart_FailsIfNodeDoesNotComeBack(t *testing.T) {
@@ -222,7 +256,7 @@ func TestRestart_FailsIfNodeDoesNotComeBack(t *testing.T) {
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			servers := newSavingFleet(t, 3)
+			servers := newSavingFleet(t, 3, maxTTL)
 			err := reconfigure.Restart(t.Context(), reconfigure.Restarting{Nodes: optionsOf(servers...), Start: tc.start, Patience: tc.patience})
 			if err == nil || !strings.Contains(err.Error(), tc.why) {
 				t.Errorf("Restart = %v, want %q", err, tc.why)
@@ -232,15 +266,11 @@ func TestRestart_FailsIfNodeDoesNotComeBack(t *testing.T) {
 }
 
 // If Restarting.Stops is set, the Start function both stops and starts the server, as a restart by Kubernetes or a package
-// manager does. The node must still come back without a quarantine.
-func TestRestart_AvoidsQuarantineIfStartFunctionStopsServer(t *testing.T) {
+// manager does.
+func TestRestart_LetsStartFunctionStopServer(t *testing.T) {
 	t.Parallel()
-	servers := newSavingFleet(t, 3)
-	s := reconfigure.Restarting{Nodes: optionsOf(servers...), Stops: true, Progress: func(e reconfigure.RestartEvent) {
-		if e.Quarantine {
-			t.Errorf("the node is in quarantine: %v", e.Reason)
-		}
-	}}
+	servers := newSavingFleet(t, 3, maxTTL)
+	s := reconfigure.Restarting{Nodes: optionsOf(servers...), Stops: true}
 	s.Start = func(ctx context.Context) error {
 		process, err := os.FindProcess(servers[0].PID())
 		testkit.Must(t, err)

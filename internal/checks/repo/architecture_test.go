@@ -33,7 +33,7 @@ var leaves = []string{"redlock/safetext", "internal/advice", "internal/backoff",
 var layering = map[string][]string{
 	"clock":             {},
 	"quorum":            {"clock"},
-	"quorum/memnode":    {"clock", "quorum", "quorum/internal/needs"},
+	"quorum/memnode":    {"clock", "quorum", "quorum/internal/needs", "quorum/internal/rules"},
 	"quorum/redisnode":  {"clock", "quorum"},
 	"quorum/termmodel":  {"quorum", "quorum/internal/terms"},
 	"quorum/tokenmodel": {"quorum/internal/rules"},

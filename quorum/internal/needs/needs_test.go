@@ -25,6 +25,7 @@ func TestOf_EachOperation(t *testing.T) {
 		"resume":                     {quorum.Op{Kind: quorum.Extend, Resumes: true}, yes, yes, no},
 		"resume, still held":         {quorum.Op{Kind: quorum.Extend, Resumes: true, StillHeld: true}, no, yes, no},
 		"raise":                      {quorum.Op{Kind: quorum.Raise}, no, yes, no},
+		"read the counter":           {quorum.Op{Kind: quorum.Raise, Resumes: true}, yes, yes, no},
 		"release":                    {quorum.Op{Kind: quorum.Release}, no, no, no},
 		"release that keeps the key": {quorum.Op{Kind: quorum.Release, TTL: time.Second}, no, yes, no},
 		"inspect":                    {quorum.Op{Kind: quorum.Inspect, TTL: time.Second}, no, no, no},

@@ -37,7 +37,7 @@ func TestRestart_RestartsNodesOneAtATime(t *testing.T) {
 	servers := quorumtest.Fleet(t, 3, redisserver.WithConfig("--save", "3600", "1"))
 	all := addresses(servers)
 	environ := []string{"REDLOCK_NODES=" + strings.Join(all, ",")}
-	start(t, environ, "bootstrap").ends(0)
+	start(t, environ, "bootstrap", "--max-ttl=4s").ends(0)
 
 	// The --start script only records which server it should start. The test starts the server itself.
 	told := filepath.Join(t.TempDir(), "told")
@@ -49,6 +49,9 @@ func TestRestart_RestartsNodesOneAtATime(t *testing.T) {
 			t.Errorf("restart printed %q, want that the node has saved its data and stopped", line)
 		}
 		supervise(t, server)
+		if line := p.line(p.stdout); !strings.HasPrefix(line, all[i]+" is in quarantine for another ") {
+			t.Errorf("restart printed %q, want the rest of the quarantine", line)
+		}
 		if line := p.line(p.stdout); !strings.HasPrefix(line, all[i]+" grants locks again after ") {
 			t.Errorf("restart printed %q, want that the node grants locks again", line)
 		}
