@@ -35,7 +35,7 @@ type commandLine struct {
 	Doctor      inspect.DoctorCommand    `cmd:"" group:"Operator" help:"Check the nodes for problems, and say how to fix them."`
 	Bootstrap   fleet.BootstrapCommand   `cmd:"" group:"Operator" help:"Initialize new nodes, so that they grant locks without a quarantine."`
 	Release     inspect.ReleaseCommand   `cmd:"" group:"Operator" help:"Release a lock by force, whoever holds it."`
-	Restart     fleet.RestartCommand     `cmd:"" group:"Operator" help:"Restart nodes one at a time, without a quarantine."`
+	Restart     fleet.RestartCommand     `cmd:"" group:"Operator" help:"Restart nodes one at a time, and wait for each quarantine."`
 	Reconfigure fleet.ReconfigureCommand `cmd:"" group:"Operator" help:"Replace, add or remove nodes."`
 	LowerTTL    fleet.LowerTTLCommand    `cmd:"" group:"Operator" name:"lower-ttl" help:"Shorten quarantines by lowering the MaxTTL that the nodes remember."`
 	Bench       bench.Command            `cmd:"" group:"Operator" help:"Measure lock latency and throughput on your nodes."`

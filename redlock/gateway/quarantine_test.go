@@ -165,8 +165,8 @@ func (f *fleet) clientWithReleaseDropper(node int) (*groupClient, *releaseDroppe
 	dropper := &releaseDropper{Node: nodes[node]}
 	nodes[node] = dropper
 	l, err := redlock.NewWithNodes(nodes, redlock.WithMaxTTL(10*time.Minute), redlock.WithClock(f.clock))
-	testkit.Must(f.t, err)
-	f.t.Cleanup(func() { _ = l.Close() })
+	testkit.Must(f, err)
+	f.Cleanup(func() { _ = l.Close() })
 	s := f.serve(l)
 	return &groupClient{s.dialDatabase1(), s}, dropper
 }

@@ -45,16 +45,16 @@ func (RestartCommand) Describe() cli.Help {
 			"redlock restart --all --start 'ssh $REDLOCK_HOST sudo systemctl start redis'",
 			`redlock restart --all --with 'kubectl delete pod "${REDLOCK_HOST%%.*}"'`,
 		},
-		About: `Each node saves its data and shuts down, and grants locks again as soon as it is back with all its data. Held
-locks stay valid, and the other nodes grant new ones in the meantime. The nodes need persistence, and must be
-single servers rather than replicated groups.
+		About: `Each node saves its data and shuts down. The command then waits until the node is back and its quarantine of about
+MaxTTL is over. Held locks stay valid, and the other nodes grant new ones in the meantime. The nodes need
+persistence, and must be single servers rather than replicated groups.
 
 --nodes must list all nodes. The shell command of --start or --with runs on this machine, with REDLOCK_NODE,
 REDLOCK_HOST and REDLOCK_PORT set, so put it in single quotes.`,
 		Details: `A node is only stopped while all other nodes grant locks, unless you add --force. A node with neither "save" nor
-"appendonly", or one that cannot save its data, is not stopped. If a node comes back without its latest data, or
-this command is interrupted, the node goes through the usual quarantine. The command waits for that quarantine
-before it restarts the next node.
+"appendonly", or one that cannot save its data, is not stopped. The length of the quarantine comes from the MaxTTL
+that clients have stored on the nodes. Clients with the guard policy trust-persistence end the quarantine at once.
+If no client ends the quarantine when it is over, this command does.
 
 Nodes under a supervisor, such as systemd with "Restart=always", need no --start. --with is for package
 upgrades, and for containers that their platform stops. The node accepts no writes until the shell command stops
@@ -81,7 +81,7 @@ var restartFields = map[string]string{
 	"nodes":              "The nodes that were restarted, in order.",
 	"nodes[].node":       "Name of the node.",
 	"nodes[].down_ms":    "How long the node granted no locks.",
-	"nodes[].quarantine": "Why the node had to go through a quarantine.",
+	"nodes[].quarantine": "Why the node had to go through a quarantine. It is missing if a client ended the quarantine at once.",
 }
 
 // Describe returns the documentation of the command.
@@ -102,7 +102,8 @@ swap the lists.`,
 locks and close their connections, so that no lock can be renewed. Connections of other programs are closed once
 too. The command then waits 1% longer than --max-ttl, or than the MaxTTL that the nodes remember if that is
 longer, and enables the nodes of the new list. Removed nodes stay drained. Clients with the old list are then
-rejected, unless it has the same length and the removed nodes are unreachable.
+rejected, unless it has the same length and the removed nodes are unreachable. If a removed node loses its data
+later, running the command again drains only that node, and fails with an error that names it.
 
 All nodes of the new list must reply. Fewer than a majority of the old nodes may be unreachable. Flush an
 unreachable node before it comes back, because it must not return with its old data. The Redis user also needs

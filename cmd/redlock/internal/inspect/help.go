@@ -11,7 +11,8 @@ func (StatusCommand) Describe() cli.Help {
 			"redlock status --permits 3 reports",
 		},
 		About: `The result is a snapshot for people and monitoring. It may be stale at once, so do not use it for mutual
-exclusion. A node in quarantine may have lost the lock, and cannot confirm that it is free.`,
+exclusion. A node in quarantine may have lost the lock, and cannot confirm that it is free. If all nodes are
+new or have lost their data, only --max-ttl can tell when their quarantine is over.`,
 		Details: `If permits of a semaphore are held, they are listed instead of the nodes. With --permits N, every permit below N
 is listed, even if it is free. A higher slot belongs to a client that uses a larger N. To see what each node
 stores for one permit, ask for "NAME:permit:SLOT".`,
@@ -125,14 +126,14 @@ it can overlap with the next holder. If the holder has crashed, it is safer to w
 		Details: `The command reads the lock's value from every node and deletes only that value, so a client that acquires the
 lock in the meantime keeps it. A shared lock is taken from all its readers, including those that join in the
 meantime. Locks of other libraries are released too. A key that is not a string or never expires is not a lock,
-and is left unchanged.
+and is left unchanged. A server that crashes and loads older data can undo the release.
 
 For a semaphore, NAME is only permit 0. The other held permits are listed: release each by its own name,
 "NAME:permit:SLOT".`,
 		Exits: []cli.Exit{
 			{Code: "0", Meaning: "A majority of the nodes released the lock or did not have it."},
 			{Code: "1", Meaning: "The key is not a lock."},
-			{Code: "75", Meaning: "Too many nodes failed. The lock may remain until it expires."},
+			{Code: "75", Meaning: "Too many nodes failed, or may have lost the lock. It may still be held."},
 		},
 		JSON: []cli.Output{
 			{Document: ReleaseDocument{}, Fields: releaseFields},
