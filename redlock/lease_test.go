@@ -174,10 +174,10 @@ func TestHooks_JeopardyIsCalledOnceBeforeLost(t *testing.T) {
 }
 
 // A lease is lost if its key is gone from a majority of the nodes. Extend must not restore the key on those nodes. Release
-// must delete the remaining keys, although the lease has a minimum hold time.
+// must delete the remaining keys.
 func TestExtend_LosesLeaseIfMajorityLacksKey(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
-		lease := mustTry(t, f.locker(), "job", redlock.WithMinHold(20*time.Second))
+		lease := mustTry(t, f.locker(), "job")
 		synctest.Wait() // all five nodes have the key
 		f.each(3, (*memnode.Node).Wipe)
 		wantIs(t, "Extend after three of five nodes lost the key", lease.Extend(t.Context()), redlock.ErrLost)

@@ -16,6 +16,8 @@ type ownVotes struct {
 	label quorum.Tally
 	// replied[i] is true if node i has replied.
 	replied []bool
+	// onOpenNodes has the values with the label that nodes outside of quarantine have replied with.
+	onOpenNodes []string
 	// values[i] is the value on node i. It is empty if the node has not replied, or has no value with the label.
 	values []string
 	// left is the longest remaining TTL of values, which bounds how long the lease can last.
@@ -43,6 +45,9 @@ func (v *ownVotes) add(node int, reply quorum.Answer) {
 	if isOwn {
 		v.values[node], v.left = reply.Holder, max(v.left, reply.Remaining)
 	}
+	if isOwn && (reply.Guard == nil || reply.Guard.Open) {
+		v.onOpenNodes = append(v.onOpenNodes, reply.Holder)
+	}
 }
 
 // labelKnown reports whether the replies decide if a majority has the label.
@@ -59,10 +64,13 @@ func (v *ownVotes) mostCommon() (value string, nodes int) {
 	return plurality.Of(v.values, func(value string) (string, bool) { return value, value != "" })
 }
 
-// likelyValues returns values, with the most common value as a guess for each node that has not replied. A guess is no vote,
-// but it is safe for a takeover: if it is wrong, that node refuses.
+// likelyValues returns values, with the most common value as a guess for each node that has not replied. It prefers the values
+// of open nodes, which are not stale. A guess is no vote, but it is safe for a takeover: if it is wrong, that node refuses.
 func (v *ownVotes) likelyValues() []string {
-	guess, _ := v.mostCommon()
+	guess, nodes := plurality.Of(v.onOpenNodes, func(value string) (string, bool) { return value, true })
+	if nodes == 0 {
+		guess, _ = v.mostCommon()
+	}
 	values := slices.Clone(v.values)
 	for i, replied := range v.replied {
 		if !replied {

@@ -21,6 +21,7 @@ var handOverChecks = checks{
 		for _, ttl := range []struct{ before, after time.Duration }{{3 * long, 3 * long}, {time.Minute, long}, {endless, long}} {
 			a.store(own(ttl.before))
 			a.wantGranted(takeOver, foreign(ttl.after))
+			a.want(quorum.Mine, a.rival(quorum.Release, 0))
 		}
 	},
 	"the old value is gone": func(a *client) {

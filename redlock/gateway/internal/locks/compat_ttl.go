@@ -198,7 +198,11 @@ func (m *Manager) shorten(ctx context.Context, o OwnedLock, ticket string, ttl t
 	if err != nil {
 		return false, err
 	}
-	return lease.ReleaseIfHeld(ctx)
+	held, err := lease.ReleaseIfHeld(ctx)
+	if errors.Is(err, redlock.ErrNoQuorum) { // Resume has made the lock last for ttl, and some nodes only keep it longer
+		return true, nil
+	}
+	return held, err
 }
 
 // ErrWouldShorten is returned by [Manager.SetTTLAnyOwner] if the lock has more time left than the new TTL, and the change may
