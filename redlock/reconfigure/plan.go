@@ -130,14 +130,6 @@ func (f fleet) relapses() error {
 	return errors.Join(errs...)
 }
 
-// longestTTL returns the longest MaxTTL that a node knows of.
-func (f fleet) longestTTL() (longest time.Duration) {
-	for _, n := range f {
-		longest = max(longest, n.MaxTTL)
-	}
-	return longest
-}
-
 // unaware returns the drained nodes that do not know of longest, the longest MaxTTL.
 func (f fleet) unaware(longest time.Duration) (nodes []int) {
 	for i, n := range f {

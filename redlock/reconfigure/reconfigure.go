@@ -278,7 +278,9 @@ func (c *change) plan(f fleet) Plan {
 
 // wait returns the length of the waiting period. It keeps the longest MaxTTL so far, because the nodes in f may forget it.
 func (c *change) wait(f fleet) time.Duration {
-	c.MaxTTL = max(c.MaxTTL, f.longestTTL())
+	for _, n := range f {
+		c.MaxTTL = max(c.MaxTTL, n.MaxTTL)
+	}
 	return c.Drift.Quarantine(c.MaxTTL)
 }
 

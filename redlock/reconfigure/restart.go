@@ -232,16 +232,11 @@ func (r *Restarting) start(ctx context.Context, planned *redisnode.Restart, name
 	cancel(nil)
 	<-started
 	if r.Stops && !errors.Is(err, redisnode.ErrMayHaveForgotten) {
-		r.thaw(ctx, planned)
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stepTimeout)
+		defer cancel()
+		planned.Thaw(ctx) // the node was not stopped
 	}
 	return err
-}
-
-// thaw lets a node go on that was not stopped.
-func (r *Restarting) thaw(ctx context.Context, planned *redisnode.Restart) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stepTimeout)
-	defer cancel()
-	planned.Thaw(ctx)
 }
 
 // awaitOpening waits until the node votes. maxTTL was read before the node stopped, because the node may have forgotten it since.
@@ -268,8 +263,7 @@ func (r *Restarting) awaitOpening(ctx context.Context, maxTTL time.Duration, rea
 				r.report(RestartEvent{Quarantine: true, Left: g.Left, Reason: reason})
 			}
 		case g.Err == nil:
-			g.Err = r.open(ctx, maxTTL)
-			if g.Err == nil {
+			if g.Err = r.open(ctx, maxTTL); g.Err == nil {
 				return nil
 			}
 		}

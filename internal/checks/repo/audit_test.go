@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -72,13 +73,13 @@ func TestAudit_NamesExistingCodeAndMutantsThatItsTestsCatch(t *testing.T) {
 			}
 		}
 	}
-	code, duties := declarations(t), dutyRow.FindAllStringSubmatch(page, -1)
+	code, duties := lockSources(t), dutyRow.FindAllStringSubmatch(page, -1)
 	if len(duties) == 0 {
 		t.Error("found no duties")
 	}
 	for _, row := range duties {
 		for _, name := range quotedIn(row[1]) {
-			if !declares(code, strings.TrimPrefix(name, "quorum.")) {
+			if len(declaringFiles(code, name)) == 0 {
 				t.Errorf("a duty names %s, which the lock does not declare", name)
 			}
 		}
@@ -90,22 +91,59 @@ func TestAudit_NamesExistingCodeAndMutantsThatItsTestsCatch(t *testing.T) {
 	}
 }
 
-// declarations returns the first line of each declaration of a Go function or type in the library, without its tests.
-func declarations(t *testing.T) string {
-	var source strings.Builder
+// lockSources returns the Go and Lua files of the library, without its tests, by their paths.
+func lockSources(t *testing.T) map[string]string {
+	sources := make(map[string]string)
 	for _, folder := range []string{"clock", "quorum", "redlock"} {
 		walkFiles(t, folder, func(file string) {
-			if filepath.Ext(file) != ".go" || strings.HasSuffix(file, "_test.go") {
-				return
-			}
-			for line := range strings.Lines(doctest.Read(t, file)) {
-				if strings.HasPrefix(line, "func ") || strings.HasPrefix(line, "type ") {
-					source.WriteString(line)
-				}
+			if ext := filepath.Ext(file); ext == ".lua" || ext == ".go" && !strings.HasSuffix(file, "_test.go") {
+				sources[file] = doctest.Read(t, file)
 			}
 		})
 	}
-	return source.String()
+	return sources
+}
+
+// declaringFiles returns the paths of the sources that declare a name of a duty.
+func declaringFiles(sources map[string]string, name string) (files []string) {
+	name = strings.TrimPrefix(name, "quorum.")
+	for file, source := range sources {
+		if strings.Contains(source, name[strings.LastIndex(name, ".")+1:]) && declares(source, name) {
+			files = append(files, file)
+		}
+	}
+	return files
+}
+
+func TestAudit_StatesItsSizeWithinATenth(t *testing.T) {
+	t.Chdir(root)
+	page, sources, counted := doctest.Read(t, auditPage), lockSources(t), make(map[string]bool)
+	var lines [2]int // of the rules and of the duties
+	count := func(part int, file string) {
+		if !counted[file] {
+			counted[file] = true
+			lines[part] += strings.Count(sources[file], "\n")
+		}
+	}
+	for _, link := range codeLink.FindAllStringSubmatch(page, -1) {
+		count(0, link[2])
+	}
+	for _, row := range dutyRow.FindAllStringSubmatch(page, -1) {
+		for _, name := range quotedIn(row[1]) {
+			for _, file := range declaringFiles(sources, name) {
+				count(1, file)
+			}
+		}
+	}
+	stated := regexp.MustCompile(`about (\d+),(\d+) lines for the rules, and about (\d+),(\d+) more`).FindStringSubmatch(page)
+	if stated == nil {
+		t.Fatal("the page does not state its size")
+	}
+	for part, want := range lines {
+		if got, _ := strconv.Atoi(stated[1+2*part] + stated[2+2*part]); 10*got < 9*want || 10*got > 11*want {
+			t.Errorf("the page states %d lines, but the files have %d", got, want)
+		}
+	}
 }
 
 // The tour in quorum/doc.go names files. A step that begins with a folder names files relative to that folder.

@@ -15,10 +15,7 @@ var lowerSource string
 
 var lowerSHA = redis.NewScript(lowerSource).Hash()
 
-// A Lowering reduces the MaxTTL that one server has stored, which determines the length of its quarantines. Call Begin, and
-// then Finish once no client has used a longer MaxTTL for the length of the old MaxTTL. Begin and Finish each close all
-// client connections to the server, so that every client reconnects and reports its MaxTTL again. A Lowering has its own
-// connection. Its Redis user needs CLIENT KILL in addition to the permissions of a lock client.
+// A Lowering reduces the MaxTTL that one server has stored. redisnode.Lowering describes the methods and their results.
 type Lowering struct {
 	server *Server
 	client *redis.Client
@@ -27,14 +24,10 @@ type Lowering struct {
 
 // A LoweringState is the progress of a [Lowering] on one server.
 type LoweringState struct {
-	// MaxTTL is the longest TTL that the server remembers.
 	MaxTTL time.Duration
-	// Begun is true if Begin was called and no client has reported a MaxTTL above the target since. Passed is then the time
-	// since Begin.
 	Begun  bool
 	Passed time.Duration
-	// Open means that the server votes.
-	Open bool
+	Open   bool
 }
 
 // Lower returns a Lowering to maxTTL, without I/O. The caller closes it.
@@ -57,14 +50,12 @@ func (l *Lowering) Inspect(ctx context.Context) (LoweringState, error) {
 	return l.state(reply)
 }
 
-// Begin starts the waiting period, during which no client may use a MaxTTL above the target. Calling Begin again restarts
-// the period.
+// Begin starts the waiting period.
 func (l *Lowering) Begin(ctx context.Context) (LoweringState, error) {
 	return l.stepAndDisconnect(ctx, "begin")
 }
 
-// Finish stores the lower MaxTTL if the server votes and the waiting period has lasted at least the old MaxTTL, by the
-// server's clock. The argument before is that old MaxTTL.
+// Finish stores the lower MaxTTL if the waiting period has lasted for before, the old MaxTTL.
 func (l *Lowering) Finish(ctx context.Context, before time.Duration) (LoweringState, error) {
 	return l.stepAndDisconnect(ctx, "finish", before.Microseconds())
 }

@@ -13,55 +13,39 @@ import (
 //go:embed reconfigure.lua
 var reconfigureSource string
 
+// Package redisnode exports the types and methods of this file, and describes them.
+
 // A ReconfigurePhase says how far a server's move to another fleet has progressed.
 type ReconfigurePhase uint8
 
 // The phases, in their order.
 const (
-	// ReconfigureNotStarted means that the server knows nothing of the move.
 	ReconfigureNotStarted ReconfigurePhase = iota
-	// ReconfigureDrained means that the server grants no locks and refuses new clients.
 	ReconfigureDrained
-	// ReconfigureWaiting means that the old client connections are closed too, so no lock can be extended. The remaining
-	// locks expire.
 	ReconfigureWaiting
-	// ReconfigureDone means that the server votes in the new fleet.
 	ReconfigureDone
 )
 
 // A ReconfigureState is what a server knows about its fleets.
 type ReconfigureState struct {
-	Phase ReconfigurePhase
-	// Passed is the time since ReconfigureWaiting began, by the server's clock. It is 0 if the server has restarted since.
+	Phase  ReconfigurePhase
 	Passed time.Duration
-	// MaxTTL is the longest lock TTL that any client has reported to the server. Top is an upper bound of all fencing token
-	// counters on the server.
 	MaxTTL time.Duration
 	Top    uint64
-	// Open means that the server votes.
-	Open bool
-	// Time is the server's clock: the time since 1970.
-	Time time.Duration
-	// Sizes holds the number of nodes of each fleet that the server knows, by field of redlock:meta: "cfg", and
-	// "cfg:<namespace>". A size of 0 means that the server has left that fleet.
-	Sizes map[string]int
+	Open   bool
+	Time   time.Duration
+	Sizes  map[string]int
 }
 
 // A NewFleet holds the conditions and parameters with which a server is opened in its new fleet.
 type NewFleet struct {
-	// Size is the number of nodes of the new fleet. Fields names the fields of redlock:meta in which to store Size, in
-	// addition to the size fields that exist already.
 	Size   int
 	Fields []string
-	// Wait is the minimum [ReconfigureState.Passed] before the server is opened. Floor is an upper bound of all fencing
-	// tokens issued so far; the server issues only larger tokens.
-	Wait  time.Duration
-	Floor uint64
+	Wait   time.Duration
+	Floor  uint64
 }
 
-// A Reconfiguration moves one server from one fleet to another. Call Inspect, Drain, and then Finish once every lock has
-// expired. Each step is idempotent, and another process may repeat it. A Reconfiguration has its own connection. Its Redis
-// user needs HGETALL and CLIENT KILL in addition to the permissions of a lock client.
+// A Reconfiguration moves one server from one fleet to another.
 type Reconfiguration struct {
 	server *Server
 	client *redis.Client
@@ -81,10 +65,7 @@ func (r *Reconfiguration) Inspect(ctx context.Context) (ReconfigureState, error)
 	return r.step(ctx, "look")
 }
 
-// Drain takes the server out of its fleet: the server grants no locks, refuses new clients, and closes existing
-// connections, so that no client can extend a lock. This also closes the connections of applications that use the server
-// for other purposes. Drain then starts the timer that [ReconfigureState.Passed] reports.
-// The server remembers maxTTL until it is opened.
+// Drain takes the server out of its fleet, closes all connections, and starts the waiting period.
 func (r *Reconfiguration) Drain(ctx context.Context, maxTTL time.Duration) (ReconfigureState, error) {
 	state, err := r.step(ctx, "drain", (maxTTL + time.Millisecond - 1).Milliseconds())
 	if err != nil || state.Phase != ReconfigureDrained {

@@ -1,6 +1,7 @@
 package operator
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -34,28 +35,26 @@ func (s *Server) Restart(drift clock.Drift) *Restart { return &Restart{server: s
 
 // Stop makes the server save its data and exit.
 func (r *Restart) Stop(ctx context.Context) error {
-	// SAVE forces a snapshot even if the server has an append-only file, because only a failed snapshot keeps a server with
-	// a full disk from stopping.
-	return r.stopWrites(ctx, lastCommand{
-		words: []any{"SHUTDOWN", "SAVE"}, right: "+shutdown",
-		done: func(err error) bool { return err != nil && r.server.Code(err) == "" }, // a server that stops closes the connection
-	}, clock.Forever)
+	return r.stopWrites(ctx, "+shutdown", clock.Forever, func(client *redis.Client) error {
+		// SAVE forces a snapshot even if the server has an append-only file, because only a failed snapshot keeps a server with
+		// a full disk from stopping.
+		err := client.Do(ctx, "SHUTDOWN", "SAVE").Err()
+		if err != nil && r.server.Code(err) == "" { // a server that stops closes the connection
+			return nil
+		}
+		return cmp.Or(err, errors.New("SHUTDOWN has no effect"))
+	})
 }
 
 // Freeze pauses all writes on the server for d.
 func (r *Restart) Freeze(ctx context.Context, d time.Duration) error {
-	words := []any{"CLIENT", "PAUSE", d.Milliseconds(), "WRITE"}
-	err := r.freeze(ctx, d, words)
-	if reply, is := errors.AsType[redis.Error](err); is && r.server.Code(reply) == "ERR" {
-		err = r.freeze(ctx, d, words[:3]) // Redis before 6.2 can only pause all commands, and must then be stopped by a signal
-	}
-	return err
-}
-
-func (r *Restart) freeze(ctx context.Context, d time.Duration, words []any) error {
-	return r.stopWrites(ctx, lastCommand{
-		words: words, right: "+client|pause", done: func(err error) bool { return err == nil },
-	}, r.drift.Deadline(r.server.Clock.Now(), d))
+	return r.stopWrites(ctx, "+client|pause", r.drift.Deadline(r.server.Clock.Now(), d), func(client *redis.Client) error {
+		err := client.Do(ctx, "CLIENT", "PAUSE", d.Milliseconds(), "WRITE").Err()
+		if err != nil && r.server.Code(err) == "ERR" { // Redis before 6.2 can only pause all commands, and must then be stopped by a signal
+			err = client.ClientPause(ctx, d).Err()
+		}
+		return err
+	})
 }
 
 // Thaw ends a Freeze early if the server was not stopped. Before Redis 6.2 it has no effect.
@@ -66,17 +65,8 @@ func (r *Restart) Thaw(ctx context.Context) {
 	_ = client.ClientUnpause(ctx) // if this fails, the pause expires by itself
 }
 
-// A lastCommand is a command after which the server writes nothing more: SHUTDOWN or CLIENT PAUSE.
-type lastCommand struct {
-	words []any
-	// right is the ACL permission that the command needs.
-	right string
-	// done reports, given the command's error, whether the command has taken effect.
-	done func(err error) bool
-}
-
-// stopWrites runs last, if the server votes and has persistence.
-func (r *Restart) stopWrites(ctx context.Context, last lastCommand, endBy clock.Instant) error {
+// stopWrites calls stop, if the server votes and has persistence. right is the ACL permission that stop needs.
+func (r *Restart) stopWrites(ctx context.Context, right string, endBy clock.Instant, stop func(*redis.Client) error) error {
 	r.run, r.endBy = "", endBy
 	client, closeClient := r.server.cancelableClient(ctx)
 	defer closeClient()
@@ -87,11 +77,9 @@ func (r *Restart) stopWrites(ctx context.Context, last lastCommand, endBy clock.
 	if err != nil {
 		return r.server.Failure(err)
 	}
-	if err := client.WithTimeout(0).Do(ctx, last.words...).Err(); ctx.Err() == nil && !last.done(err) {
-		if err == nil {
-			err = fmt.Errorf("%v has no effect", last.words[0])
-		} else if r.server.Code(err) == "NOPERM" {
-			err = fmt.Errorf("%w: grant the user %s", err, last.right)
+	if err := stop(client.WithTimeout(0)); ctx.Err() == nil && err != nil {
+		if r.server.Code(err) == "NOPERM" {
+			err = fmt.Errorf("%w: grant the user %s", err, right)
 		}
 		return r.server.Failure(fmt.Errorf("the server was not stopped, and still grants locks: %w", err))
 	}

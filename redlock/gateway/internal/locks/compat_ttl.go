@@ -26,9 +26,6 @@ type TTLChange struct {
 	Renewal bool
 	// Began is when the command started to execute; see [MaxFindTime].
 	Began time.Time
-
-	// inQuarantine means that the change is a renewal which a quarantine of independent nodes has refused once.
-	inQuarantine bool
 }
 
 // SetTTL extends or shortens locks, and reports whether the owner holds all of them. It checks the ownership first, and
@@ -85,18 +82,8 @@ func (m *Manager) HoldsAll(ctx context.Context, names []string, label string) (b
 	})
 }
 
-// setOneTTL applies k to one lock.
+// setOneTTL applies k to one lock, and retries while the votes are split or too few nodes reply.
 func (m *Manager) setOneTTL(ctx context.Context, name string, k TTLChange) (has bool, err error) {
-	has, err = m.retrySetTTL(ctx, name, k)
-	if isQuarantine(err) && k.Renewal && !k.Add && !m.keepsValue(k) {
-		k.inQuarantine, k.MayShorten = true, false
-		return m.retrySetTTL(ctx, name, k)
-	}
-	return has, err
-}
-
-// retrySetTTL calls trySetTTL, and retries while the votes are split or too few nodes reply.
-func (m *Manager) retrySetTTL(ctx context.Context, name string, k TTLChange) (has bool, err error) {
 	began, mutex := time.Now(), name
 	if m.keepsValue(k) {
 		mutex = k.Label + " " + name // not name alone: m.renew locks that key itself, which would deadlock
@@ -104,6 +91,9 @@ func (m *Manager) retrySetTTL(ctx context.Context, name string, k TTLChange) (ha
 	for i := 0; ; i++ {
 		_, err = m.withKeyedMutex(ctx, mutex, func() (*redlock.Lease, error) {
 			has, err = m.trySetTTL(ctx, name, k)
+			if isQuarantine(err) && k.Renewal && !k.Add && !m.keepsValue(k) {
+				has, err = true, m.renewInQuarantine(ctx, OwnedLock{Name: name, Label: k.Label}, nodeTTL(k.TTL), validFor(ctx, k.TTL))
+			}
 			return nil, err
 		})
 		if err == nil || notOwner(err) {
@@ -126,7 +116,9 @@ func (m *Manager) trySetTTL(ctx context.Context, name string, k TTLChange) (bool
 	ticket, left, err := m.locker.FindTicket(ctx, name, k.Label)
 	if errors.Is(err, redlock.ErrNoQuorum) {
 		// An extension that failed halfway has left different values on the nodes. Let the next attempt find one lease.
-		_ = m.replace(ctx, name, k, m.limitTTL(releaseTTL), func(*redlock.Lease) error { return nil })
+		if _, refusal := m.replace(ctx, name, k.Label, m.limitTTL(releaseTTL)); isQuarantine(refusal) {
+			err = refusal
+		}
 	}
 	if err != nil {
 		return false, err
@@ -147,9 +139,7 @@ func (m *Manager) trySetTTL(ctx context.Context, name string, k TTLChange) (bool
 		}
 	}
 	if m.keepsValue(k) {
-		return m.renew(ctx, OwnedLock{Name: name, Label: k.Label}, nodeTTL(ttl), func(lease *redlock.Lease) error {
-			return ensureValidity(ctx, ttl, lease)
-		})
+		return m.renew(ctx, OwnedLock{Name: name, Label: k.Label}, nodeTTL(ttl), validFor(ctx, ttl))
 	}
 	if k.MayShorten && nodeTTL(ttl) < left && !m.locker.Replicated() {
 		sentAt := time.Now()
@@ -160,22 +150,25 @@ func (m *Manager) trySetTTL(ctx context.Context, name string, k TTLChange) (bool
 		// If shortening was slow, the lock would expire too soon: the client counts the new TTL from the reply, but the nodes
 		// started counting much earlier. Extend the lock again, which also caches a lease.
 	}
-	err = m.replace(ctx, name, k, nodeTTL(ttl), func(lease *redlock.Lease) error { return ensureValidity(ctx, ttl, lease) })
+	lease, err := m.replace(ctx, name, k.Label, nodeTTL(ttl))
+	if err == nil {
+		err = ensureValidity(ctx, ttl, lease)
+	}
 	return err == nil, err
 }
 
-// replace replaces the owner's lease by a lease with a new value, which the nodes keep for at least ttl, and then calls finish
-// with the new lease.
-func (m *Manager) replace(ctx context.Context, name string, k TTLChange, ttl time.Duration, finish func(*redlock.Lease) error) error {
-	if k.inQuarantine {
-		return m.renewInQuarantine(ctx, OwnedLock{Name: name, Label: k.Label}, ttl, finish)
+// validFor returns a function that calls ensureValidity for a lease.
+func validFor(ctx context.Context, ttl time.Duration) func(*redlock.Lease) error {
+	return func(lease *redlock.Lease) error { return ensureValidity(ctx, ttl, lease) }
+}
+
+// replace replaces the owner's lease by a lease with a new value, which the nodes keep for at least ttl, and caches that lease.
+func (m *Manager) replace(ctx context.Context, name, label string, ttl time.Duration) (*redlock.Lease, error) {
+	lease, err := m.locker.Recover(ctx, name, compatOptions(label, ttl)...)
+	if err == nil {
+		m.remember(lease, label, false)
 	}
-	lease, err := m.locker.Recover(ctx, name, compatOptions(k.Label, ttl)...)
-	if err != nil {
-		return err
-	}
-	m.remember(lease, k.Label, false)
-	return finish(lease)
+	return lease, err
 }
 
 // forget removes the owner's lease from the cache, if it is there, and leaves the lock on the nodes.
