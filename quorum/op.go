@@ -199,7 +199,7 @@ func (op *Op) validateChange() error {
 
 // validateResumes keeps StillHeld from opening a node in quarantine to a new key or a token.
 func (op *Op) validateResumes() error {
-	if op.Resumes && (op.Kind == Acquire || op.Kind == Heal || op.StillHeld && !rules.CountsInQuarantine(useFor(op.WantsToken() || op.Kind == Raise), true)) {
+	if op.Resumes && (op.Kind == Acquire || op.Kind == Heal || op.StillHeld && !rules.CountsInQuarantine(true, op.WantsToken() || op.Kind == Raise)) {
 		return fmt.Errorf("%v that resumes a value: want no new key, and no token if the value is still held", op.Kind)
 	}
 	return nil

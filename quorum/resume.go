@@ -35,7 +35,7 @@ func (e *Engine) Resume(ctx context.Context, key, value string, token uint64, pa
 		return nil, err
 	}
 	defer slot.End()
-	params.StillHeld = rules.CountsInQuarantine(useFor(token == 0 && params.TokenHint > 0), params.StillHeld)
+	params.StillHeld = rules.CountsInQuarantine(params.StillHeld, token == 0 && params.TokenHint > 0)
 	if _, err := e.confirmHeldOnceOpen(ctx, key, slices.Repeat([]string{value}, len(e.peers)), params); err != nil {
 		return nil, err
 	}
@@ -59,14 +59,6 @@ func (e *Engine) Resume(ctx context.Context, key, value string, token uint64, pa
 	return c, nil
 }
 
-// useFor returns what a client does with a key that it takes over.
-func useFor(needsToken bool) rules.Use {
-	if needsToken {
-		return rules.ReadCounter
-	}
-	return rules.Keep
-}
-
 // Confirm proves that value is no stale copy, because a quorum of open nodes holds it under key. It returns the longest remaining
 // TTL among these nodes, which covers every extension that has succeeded. Confirm changes nothing, and its errors are those of
 // [Engine.Resume].
@@ -78,8 +70,7 @@ func (e *Engine) Confirm(ctx context.Context, key, value string, interchangeable
 		return 0, err
 	}
 	defer e.calls.Done()
-	params := Terms{Timeout: timeout, StillHeld: rules.CountsInQuarantine(rules.MeasureTime, interchangeable)}
-	left, err = e.confirmHeldOnceOpen(ctx, key, slices.Repeat([]string{value}, len(e.peers)), params)
+	left, err = e.confirmHeldOnceOpen(ctx, key, slices.Repeat([]string{value}, len(e.peers)), Terms{Timeout: timeout})
 	if failure, failed := errors.AsType[*MissError](err); !failed || failure.Reason != InQuarantine || !interchangeable {
 		return left, err
 	}
@@ -181,7 +172,7 @@ func (e *Engine) TakeOver(ctx context.Context, key string, before []string, left
 	if err := e.recheckConflict(ctx); err != nil {
 		return nil, err
 	}
-	params.StillHeld = rules.CountsInQuarantine(useFor(params.TokenHint > 0), params.StillHeld)
+	params.StillHeld = rules.CountsInQuarantine(params.StillHeld, params.TokenHint > 0)
 	leftOnOpen, err := e.askOpenNodes(ctx, key, before, params)
 	if err != nil {
 		return nil, err

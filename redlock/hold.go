@@ -123,8 +123,8 @@ func (l *Lease) startHold(ctx context.Context, now moment) *Lease {
 	return next
 }
 
-// storeHold makes the nodes keep the lock for the rest of its hold, and reports whether they do. It extends the lock instead of
-// releasing it, because a claim whose release has failed cannot be renewed any more.
+// storeHold tries once to make the nodes keep the lock for the rest of its hold, and reports whether they do. It extends the lock
+// instead of releasing it, because a claim whose release has failed cannot be renewed any more.
 func (l *Lease) storeHold(ctx context.Context, now moment) bool {
 	left, ttl := l.holdLeft(now), l.claim.TTL()
 	switch {

@@ -93,7 +93,7 @@ func TestRun_DrainsOnlyRemovedNodeThatForgotItsRemoval(t *testing.T) {
 					drained = append(drained, e.Drained)
 				}
 			}
-			if err := reconfigure.Run(t.Context(), s); err == nil || !strings.Contains(err.Error(), old[0].Addr()+" had forgotten") {
+			if err := reconfigure.Run(t.Context(), s); err == nil || !strings.Contains(err.Error(), old[0].Addr()+" has no record") {
 				t.Errorf("Run = %v, want an error that names the removed node", err)
 			}
 			testkit.Must(t, reconfigure.Run(t.Context(), s))
@@ -106,9 +106,27 @@ func TestRun_DrainsOnlyRemovedNodeThatForgotItsRemoval(t *testing.T) {
 
 func TestRun_RefusesOutdatedOldList(t *testing.T) {
 	t.Parallel()
-	servers := newSavingFleet(t, 3, maxTTL)
-	err := reconfigure.Run(t.Context(), settings(servers[:1], append(quorumtest.Fleet(t, 2), servers[0])))
-	if err == nil || !strings.Contains(err.Error(), "is in use as one of 3 nodes") {
-		t.Errorf("Run = %v, want a refusal", err)
+	for size, want := range map[int]string{1: "is in use as one of 3 nodes", 3: "another change has drained most nodes"} {
+		old := newSavingFleet(t, size, maxTTL)
+		testkit.Must(t, reconfigure.Run(t.Context(), settings(old, append(quorumtest.Fleet(t, 2), old[0]))))
+		err := reconfigure.Run(t.Context(), settings(old, append(quorumtest.Fleet(t, 2), old[0])))
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("Run from an outdated list of %d = %v, want %q", size, err, want)
+		}
 	}
+}
+
+func TestRun_DoesNotBelieveGrowthThatWasUndone(t *testing.T) {
+	t.Parallel()
+	one := newSavingFleet(t, 1, maxTTL)
+	three := append(quorumtest.Fleet(t, 2, saving), one[0])
+	testkit.Must(t, reconfigure.Run(t.Context(), settings(one, three)))
+	for _, server := range three {
+		snapshot(t, server)
+	}
+	testkit.Must(t, reconfigure.Run(t.Context(), settings(three, one)))
+	for _, server := range three {
+		crash(t, server)
+	}
+	wantWait(t, settings(one, three), maxTTL)
 }

@@ -44,6 +44,11 @@ func (f fleet) refusal() error {
 			faults = append(faults, n.wrongFleet(before, after, begun))
 		}
 	}
+	isRemoved := func(n nodeState) bool { size, has := n.Sizes["cfg"]; return n.old && n.untouched() && has && size == 0 }
+	if f.count(isRemoved) >= quorum.Majority(before) && f.count(func(n nodeState) bool { return n.old && n.untouched() && n.Open }) > 0 {
+		faults = append(faults, errors.New("another change has drained most nodes of the old list, while others grant locks: "+
+			"use the clients' current list as the old list, or finish that change first"))
+	}
 	if silent >= quorum.Majority(before) {
 		faults = append(faults, fmt.Errorf(
 			"%d of %d old nodes are unavailable: they are a majority and might still grant locks, so restore some of them first", silent, before))
@@ -51,13 +56,14 @@ func (f fleet) refusal() error {
 	return errors.Join(faults...)
 }
 
-// wrongFleet returns why the node cannot take part in this change, or nil. Until the change has begun, an old node
-// that has the new size belongs to a list that the operator does not know of.
+// wrongFleet returns why the node cannot take part in this change, or nil. An old node has the new size only if this change has
+// opened it, or if it has lost its data since the change began. Otherwise it belongs to a list that the operator does not know of.
 func (n nodeState) wrongFleet(before, after int, begun bool) error {
+	mayHaveNewSize := !n.old || n.Phase == redisnode.ReconfigureDone || begun && !n.Open
 	for _, field := range slices.Sorted(maps.Keys(n.Sizes)) {
-		if size := n.Sizes[field]; size != 0 && size != before && (size != after || n.old && !begun) {
-			return fmt.Errorf("node %s is in use as one of %d nodes (%s), but the lists have %d and %d: use the clients' current list as the old list",
-				n.node, size, field, before, after)
+		if size := n.Sizes[field]; size != 0 && size != before && (size != after || !mayHaveNewSize) {
+			return fmt.Errorf("node %s is in use as one of %d nodes (%s), but the old list has %d: use the clients' current list as the old list",
+				n.node, size, field, before)
 		}
 	}
 	if !n.old && n.Open && n.Phase != redisnode.ReconfigureDone {
@@ -67,37 +73,38 @@ func (n nodeState) wrongFleet(before, after int, begun bool) error {
 	return nil
 }
 
-// count returns the number of nodes for which is returns true.
-func (f fleet) count(is func(nodeState) bool) (n int) {
-	for _, node := range f {
-		if is(node) {
-			n++
+// indexes returns the indexes of the nodes for which is returns true.
+func (f fleet) indexes(is func(nodeState) bool) (nodes []int) {
+	for i, n := range f {
+		if is(n) {
+			nodes = append(nodes, i)
 		}
 	}
-	return n
+	return nodes
 }
+
+func (f fleet) count(is func(nodeState) bool) int { return len(f.indexes(is)) }
 
 // untouched reports whether the node has answered, and has no record of this change.
 func (n nodeState) untouched() bool {
 	return n.err == nil && n.Phase == redisnode.ReconfigureNotStarted
 }
 
-// recorded reports whether all nodes of the new list have a record of being opened in this change.
-func (f fleet) recorded() bool {
-	return !slices.ContainsFunc(f, func(n nodeState) bool { return n.new && n.Phase != redisnode.ReconfigureDone })
-}
+// awaitsOpening reports whether the node is on the new list, and has no record of being opened in this change.
+func (n nodeState) awaitsOpening() bool { return n.new && n.Phase != redisnode.ReconfigureDone }
 
 // opened reports whether the new list is in effect, so that its nodes need not be drained again.
 //
 // A node that has restarted may have loaded its record from a snapshot, although a later change has gone back to the old list. So
-// unless the new list grants locks now, the removed nodes must be unable to have granted a lock that is still held.
+// unless the new list grants locks now, the old nodes must be unable to have granted a lock that is still held.
 func (f fleet) opened() bool {
 	before, after := f.sizes()
 	votes := func(n nodeState) bool { return n.new && n.Open }
 	mayHaveGranted := func(n nodeState) bool {
-		return !n.new && (n.Phase != redisnode.ReconfigureWaiting || n.Passed < n.MaxTTL)
+		return n.old && (n.Phase != redisnode.ReconfigureWaiting || n.Passed < n.MaxTTL)
 	}
-	return f.recorded() && (f.count(votes) >= quorum.Majority(after) || f.count(mayHaveGranted) < quorum.Majority(before))
+	return f.count(nodeState.awaitsOpening) == 0 &&
+		(f.count(votes) >= quorum.Majority(after) || f.count(mayHaveGranted) < quorum.Majority(before))
 }
 
 // done reports whether the new list is open, and the locks of every removed node that answers have expired.
@@ -108,36 +115,23 @@ func (f fleet) done(wait time.Duration) bool {
 // undrained returns the nodes that still have to be drained. Nodes are opened only after all were drained. So if there
 // is a node on which the change has not started, those that are done may have been opened by an earlier change, and have to be
 // drained, too.
-func (f fleet) undrained() (nodes []int) {
-	again := !f.opened() && (f.recorded() || slices.ContainsFunc(f, nodeState.untouched))
-	for i, n := range f {
-		if n.err == nil && (n.Phase < redisnode.ReconfigureWaiting || again && n.Phase == redisnode.ReconfigureDone) {
-			nodes = append(nodes, i)
-		}
-	}
-	return nodes
+func (f fleet) undrained() []int {
+	again := !f.opened() && (f.count(nodeState.awaitsOpening) == 0 || f.count(nodeState.untouched) > 0)
+	return f.indexes(func(n nodeState) bool {
+		return n.err == nil && (n.Phase < redisnode.ReconfigureWaiting || again && n.Phase == redisnode.ReconfigureDone)
+	})
 }
 
-// relapses returns an error for each removed node that has forgotten the change after the new list was opened.
+// relapses returns an error for each removed node that has no record of the change although the new list is in effect.
 func (f fleet) relapses() error {
 	var errs []error
 	for _, n := range f {
 		if n.untouched() && f.opened() {
-			errs = append(errs, fmt.Errorf("node %s had forgotten that it was removed, and may have granted locks to clients with the old list; "+
-				"it is drained again, and the new list keeps working: stop that server, and give all clients the new list", n.node))
+			errs = append(errs, fmt.Errorf("node %s has no record of its removal, and may have granted locks to clients with the old list; "+
+				"it is drained now, and the new list keeps working: stop that server, and give all clients the new list", n.node))
 		}
 	}
 	return errors.Join(errs...)
-}
-
-// unaware returns the drained nodes that do not know of longest, the longest MaxTTL.
-func (f fleet) unaware(longest time.Duration) (nodes []int) {
-	for i, n := range f {
-		if n.Phase == redisnode.ReconfigureWaiting && n.MaxTTL < longest {
-			nodes = append(nodes, i)
-		}
-	}
-	return nodes
 }
 
 // left returns how much is left of wait, the time for which the old fleet must have been unable to extend leases.

@@ -129,7 +129,7 @@ func Preview(ctx context.Context, s Settings) (Plan, error) {
 	}
 	defer c.close()
 	redisnode.DialAll(ctx, c.nodes, len(c.nodes))
-	f := c.each(ctx, c.all(), (*redisnode.Reconfiguration).Inspect)
+	f := c.inspect(ctx)
 	if err := f.refusal(); err != nil {
 		return Plan{}, fmt.Errorf("reconfigure: %w", err)
 	}
@@ -220,12 +220,9 @@ func (c *change) close() {
 	}
 }
 
-func (c *change) all() []int {
-	list := make([]int, len(c.nodes))
-	for i := range list {
-		list[i] = i
-	}
-	return list
+// inspect returns the states of all nodes.
+func (c *change) inspect(ctx context.Context) fleet {
+	return c.each(ctx, c.lists.indexes(func(nodeState) bool { return true }), (*redisnode.Reconfiguration).Inspect)
 }
 
 // each performs one step on the given nodes at the same time, and returns the states of all nodes.
@@ -289,7 +286,7 @@ func (c *change) wait(f fleet) time.Duration {
 func (c *change) run(ctx context.Context) error {
 	reported := false
 	for {
-		f := c.each(ctx, c.all(), (*redisnode.Reconfiguration).Inspect)
+		f := c.inspect(ctx)
 		if err := errors.Join(ctx.Err(), f.refusal()); err != nil {
 			return err
 		}
@@ -297,7 +294,8 @@ func (c *change) run(ctx context.Context) error {
 		if f.done(wait) {
 			return nil
 		}
-		if nodes := append(f.undrained(), f.unaware(c.MaxTTL)...); len(nodes) > 0 {
+		unaware := f.indexes(func(n nodeState) bool { return n.Phase == redisnode.ReconfigureWaiting && n.MaxTTL < c.MaxTTL })
+		if nodes := append(f.undrained(), unaware...); len(nodes) > 0 {
 			if err := cmp.Or(c.drain(ctx, nodes), f.relapses()); err != nil {
 				return err
 			}
@@ -339,12 +337,7 @@ func (c *change) drain(ctx context.Context, nodes []int) error {
 // open opens the new nodes.
 func (c *change) open(ctx context.Context, f fleet, wait time.Duration) error {
 	s := f.opening(wait)
-	var closed []int
-	for i, n := range f {
-		if n.new && n.Phase != redisnode.ReconfigureDone {
-			closed = append(closed, i)
-		}
-	}
+	closed := f.indexes(nodeState.awaitsOpening)
 	after := c.each(ctx, closed, func(r *redisnode.Reconfiguration, ctx context.Context) (redisnode.ReconfigureState, error) {
 		return r.Finish(ctx, s)
 	})

@@ -67,7 +67,8 @@ type RestartEvent struct {
 }
 
 // Restart restarts a node so that it keeps its data, and waits until it votes again and all clients know that. To restart several
-// nodes, call it for one after another. Leases stay valid, and the others grant new locks meanwhile.
+// nodes, call it for one after another. Leases stay valid, and the others grant new locks meanwhile. If holders extend their locks
+// themselves, as clients of the gateway do, wait for MaxTTL between two calls, so that each lock gets its key on the node again.
 //
 // The node has the same quarantine as after any restart, so Restart takes slightly longer than the MaxTTL that the nodes have
 // stored. Only clients with GuardTrustPersistence end that quarantine early. If no client opens the node when its quarantine is
@@ -179,7 +180,8 @@ func (r *Restarting) check(ctx context.Context) (maxTTL time.Duration, err error
 	return maxTTL, nil
 }
 
-var errAwaitsClient = errors.New("in quarantine until a client that acquires locks ends it: start such a client")
+var errAwaitsClient = errors.New("in quarantine until a client that acquires locks ends it: start such a client, " +
+	"or run redlock bootstrap if all clients use GuardOff")
 
 // awaitGuards returns the state of all nodes. It asks again for a while until isFinal returns true.
 func awaitGuards(ctx context.Context, engine *quorum.Engine, isFinal func([]quorum.NodeGuard) bool) ([]quorum.NodeGuard, error) {

@@ -17,23 +17,11 @@ func Lifetime(op Op, stored, requested time.Duration) time.Duration {
 	return requested
 }
 
-// A Use is what a client wants to do with a key that it does not hold yet. Deleting a key needs no proof, and is not listed.
-type Use uint8
-
-// The uses.
-const (
-	// Keep is to extend the key or to replace its value.
-	Keep Use = iota + 1
-	// MeasureTime is to learn for how long the holder may rely on the key.
-	MeasureTime
-	// ReadCounter is to learn the key's latest fencing token, in order to issue a greater one.
-	ReadCounter
-)
-
-// CountsInQuarantine reports whether the reply of a node in quarantine counts for a use. Such a node may have a stale copy of a
-// released key, and may have lost the latest extension or token. So its data proves nothing, and the node may only keep a key that
-// the caller has named. named means that the caller asserts that it holds this very key, which no search has chosen.
-func CountsInQuarantine(use Use, named bool) bool { return use == Keep && named }
+// CountsInQuarantine reports whether a node in quarantine counts when a client takes over a key. Such a node may have a stale copy
+// of a released key, and may have lost the latest extension or token. So it may keep a key that the caller has named, but its data
+// proves nothing. named means that the caller asserts that it holds this very key, which no search has chosen. needsProof means
+// that the caller relies on the key's remaining time or on its fencing counter. Deleting a key needs neither.
+func CountsInQuarantine(named, needsProof bool) bool { return named && !needsProof }
 
 // IsAsGoodAsNamed reports whether a key that a search has found may be kept like a named key. The caller asserts that it holds one
 // of several keys, such as the permits of a semaphore. verdicts has each node's reply for the value that the search has found.

@@ -23,10 +23,8 @@ func TestLifetime_OnlyHolderBringsExpiryForward(t *testing.T) {
 }
 
 func TestCountsInQuarantine_OnlyForKeepingNamedKey(t *testing.T) {
-	for use, wantIfNamed := range map[Use]bool{Keep: true, MeasureTime: false, ReadCounter: false} {
-		if named, chosen := CountsInQuarantine(use, true), CountsInQuarantine(use, false); named != wantIfNamed || chosen {
-			t.Errorf("use %d counts for a named key: %v, and for a chosen key: %v; want %v and false", use, named, chosen, wantIfNamed)
-		}
+	if !CountsInQuarantine(true, false) || CountsInQuarantine(true, true) || CountsInQuarantine(false, false) {
+		t.Error("want true only for a named key whose time and counter do not matter")
 	}
 }
 

@@ -45,7 +45,11 @@ func TestRestart_RestartsNodesOneAtATime(t *testing.T) {
 	p := start(t, environ, "restart", "--all", "--start", script)
 	want := ""
 	for i, server := range servers {
-		if line := p.line(p.stdout); line != all[i]+" has saved its data and stopped" {
+		line := p.line(p.stdout)
+		if i > 0 && strings.HasPrefix(line, all[i-1]+" gets the keys of held locks for another ") { // unless that time has passed already
+			line = p.line(p.stdout)
+		}
+		if line != all[i]+" has saved its data and stopped" {
 			t.Errorf("restart printed %q, want that the node has saved its data and stopped", line)
 		}
 		supervise(t, server)

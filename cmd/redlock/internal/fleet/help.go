@@ -54,7 +54,8 @@ REDLOCK_HOST and REDLOCK_PORT set, so put it in single quotes.`,
 		Details: `A node is only stopped while all other nodes grant locks, unless you add --force. A node with neither "save" nor
 "appendonly", or one that cannot save its data, is not stopped. The length of the quarantine comes from the MaxTTL
 that clients have stored on the nodes. Clients with the guard policy trust-persistence end the quarantine at once.
-If no client ends the quarantine when it is over, this command does.
+If no client ends the quarantine when it is over, this command does. Before the next node, it waits that long again,
+so that every holder has extended its lock on the restarted node.
 
 Nodes under a supervisor, such as systemd with "Restart=always", need no --start. --with is for package
 upgrades, and for containers that their platform stops. The node accepts no writes until the shell command stops

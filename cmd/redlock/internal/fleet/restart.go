@@ -11,6 +11,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/cli"
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/connect"
 	"github.com/quorumlock/quorumlock/quorum/redisnode"
@@ -71,7 +72,7 @@ func (c RestartCommand) Run(env *cli.Env) error {
 	cli.SurviveHangup()
 	d := RestartsDocument{}
 	for i, name := range chosen {
-		done, err := c.restart(ctx, env, nodes, slices.Index(all, name))
+		done, err := c.restart(ctx, env, nodes, slices.Index(all, name), i < len(chosen)-1)
 		if err != nil {
 			return restartError(err, chosen[i+1:])
 		}
@@ -101,8 +102,9 @@ func (c RestartCommand) chosen(all []string) (chosen []string, err error) {
 	return chosen, nil
 }
 
-// restart restarts one node.
-func (c RestartCommand) restart(ctx context.Context, env *cli.Env, nodes []*redis.Options, node int) (restartDocument, error) {
+// restart restarts one node. If another node follows, it then waits for the length of a quarantine: a lock that was granted during
+// this node's quarantine gets its key there only when its holder extends it, and needs that key while the next node is in quarantine.
+func (c RestartCommand) restart(ctx context.Context, env *cli.Env, nodes []*redis.Options, node int, hasNext bool) (restartDocument, error) {
 	name := connect.NodeName(nodes[node])
 	d := restartDocument{Node: name}
 	s := reconfigure.Restarting{Nodes: nodes, Node: node, Outage: c.Force, Patience: c.Wait, Stops: c.With != ""}
@@ -115,21 +117,28 @@ func (c RestartCommand) restart(ctx context.Context, env *cli.Env, nodes []*redi
 			_, _ = fmt.Fprintf(env.Stdout, name+" "+format+"\n", args...)
 		}
 	}
-	var stopped time.Time
+	var (
+		stopped, settled time.Time
+		quarantine       time.Duration
+	)
 	s.Progress = func(e reconfigure.RestartEvent) {
 		switch {
 		case e.Stopped:
 			stopped = time.Now()
 			say("%s", c.afterStop())
 		case e.Quarantine:
-			d.Quarantine = cli.NodeReason(e.Reason)
+			d.Quarantine, quarantine = cli.NodeReason(e.Reason), max(quarantine, e.Left)
 			say("is in quarantine for another %v: %s", e.Left.Round(100*time.Millisecond), d.Quarantine)
 		case e.Votes:
-			d.Down = cli.Millis(time.Since(stopped))
+			d.Down, settled = cli.Millis(time.Since(stopped)), time.Now().Add(quarantine)
 			say("grants locks again after %v", time.Since(stopped).Round(time.Millisecond))
 		}
 	}
-	return d, reconfigure.Restart(ctx, s)
+	if err := reconfigure.Restart(ctx, s); err != nil || !hasNext || time.Until(settled) <= 0 {
+		return d, err
+	}
+	say("gets the keys of held locks for another %v", time.Until(settled).Round(100*time.Millisecond))
+	return d, clock.Sleep(ctx, time.Until(settled))
 }
 
 // afterStop returns the message for a node that has stopped, or, with --with, that is ready to be stopped.

@@ -36,8 +36,8 @@ type TTLChange struct {
 //
 // Holders must be able to renew during a quarantine. A renewal that a quarantine refuses is therefore repeated with
 // [redlock.WithStillHeld]. It still replaces the value, but gets no token and does not shorten the lock. Adding to the remaining
-// time is refused, because the nodes may have lost the latest extension. With replicated groups, a renewal keeps the value outside
-// of a quarantine, and SetTTL never shortens a lock.
+// time is refused, because the nodes may have lost the latest extension. With replicated groups, a renewal is [Manager.Extend],
+// and SetTTL never shortens a lock.
 func (m *Manager) SetTTL(ctx context.Context, k TTLChange) (has bool, err error) {
 	if has, err := m.HoldsAll(ctx, k.Names, k.Label); !has {
 		return false, err
@@ -92,7 +92,7 @@ func (m *Manager) setOneTTL(ctx context.Context, name string, k TTLChange) (has 
 		_, err = m.withKeyedMutex(ctx, mutex, func() (*redlock.Lease, error) {
 			has, err = m.trySetTTL(ctx, name, k)
 			if isQuarantine(err) && k.Renewal && !k.Add && !m.keepsValue(k) {
-				has, err = true, m.renewInQuarantine(ctx, OwnedLock{Name: name, Label: k.Label}, nodeTTL(k.TTL), validFor(ctx, k.TTL))
+				has, err = true, m.renewInQuarantine(ctx, OwnedLock{Name: name, Label: k.Label}, nodeTTL(k.TTL), false, validFor(ctx, k.TTL))
 			}
 			return nil, err
 		})

@@ -14,7 +14,12 @@ import (
 // Extend makes the owner's lease last for at least ttl from now, and reports whether the owner holds the lock.
 func (m *Manager) Extend(ctx context.Context, o OwnedLock, ttl time.Duration) (bool, error) {
 	return m.onPermit(ctx, o, func(o OwnedLock) (bool, error) {
-		return m.renew(ctx, o, ttl, func(*redlock.Lease) error { return nil })
+		for i, began := 0, time.Now(); ; i++ {
+			held, err := m.renew(ctx, o, ttl, func(*redlock.Lease) error { return nil })
+			if !errors.Is(err, errSplit) || backOffIfUndecided(ctx, i, began, err) != nil {
+				return held, err
+			}
+		}
 	})
 }
 
@@ -44,7 +49,7 @@ func (m *Manager) renew(ctx context.Context, o OwnedLock, ttl time.Duration, fin
 	}
 	switch {
 	case isQuarantine(err):
-		_, err = m.withKeyedMutex(ctx, o.Name, func() (*redlock.Lease, error) { return nil, m.renewInQuarantine(ctx, o, ttl, finish) })
+		_, err = m.withKeyedMutex(ctx, o.Name, func() (*redlock.Lease, error) { return nil, m.renewInQuarantine(ctx, o, ttl, true, finish) })
 	case lease == nil:
 		return false, err
 	default:
@@ -59,29 +64,22 @@ func (m *Manager) renew(ctx context.Context, o OwnedLock, ttl time.Duration, fin
 // extendCached extends and returns the owner's cached lease. It returns nil and no error if no such lease is held.
 //
 // The owner may have released that lease through another gateway, and may hold the lock again with another value or permit. A node
-// in quarantine can have a stale copy of the cached lease, so open nodes have to confirm the lease.
-func (m *Manager) extendCached(ctx context.Context, o OwnedLock, ttl time.Duration) (*redlock.Lease, error) {
+// in quarantine can have a stale copy of the cached lease, so open nodes have to confirm the lease. The exception is a lease that
+// this gateway renews, because its owner has named it by keeping the connection open.
+func (m *Manager) extendCached(ctx context.Context, o OwnedLock, ttl time.Duration) (_ *redlock.Lease, err error) {
 	entry := m.find(o.Name, o.Label)
 	if entry == nil {
 		return nil, nil
 	}
-	opts := leaseOptions(redlock.WithTTL(ttl))
-	if entry.renews { // renewInQuarantine would end the renewal, so accept what it would accept
-		opts = append(opts, redlock.WithStillHeld())
+	var confirming errgroup.Group
+	if !entry.renews {
+		confirming.Go(func() error {
+			_, err := m.locker.ConfirmTicket(ctx, entry.lease.Ticket(), leaseOptions(redlock.WithTTL(ttl))...)
+			return err
+		})
 	}
-	confirm := func() error {
-		_, err := m.locker.ConfirmTicket(ctx, entry.lease.Ticket(), opts...)
-		return err
-	}
-	var (
-		confirming errgroup.Group
-		err        error
-	)
-	switch {
-	case o.Permits > 1: // confirm first, because a stale permit that is extended could outlast the quarantine
-		err = confirm()
-	case !entry.renews:
-		confirming.Go(confirm)
+	if o.Permits > 1 { // a stale permit that is extended could outlast the quarantine
+		err = confirming.Wait()
 	}
 	if err == nil {
 		err = cmp.Or(entry.lease.ExtendFor(ctx, ttl), confirming.Wait())
@@ -94,28 +92,6 @@ func (m *Manager) extendCached(ctx context.Context, o OwnedLock, ttl time.Durati
 		return nil, nil
 	}
 	return nil, err
-}
-
-// renewInQuarantine is renew while too many nodes are in quarantine. It replaces the value, because that may belong to an earlier
-// lease of the owner, whose release is still on its way to a node. The caller holds the lock's keyed mutex.
-func (m *Manager) renewInQuarantine(ctx context.Context, o OwnedLock, ttl time.Duration, finish func(*redlock.Lease) error) error {
-	opts := compatOptions(o.Label, ttl, redlock.WithStillHeld(), redlock.WithoutToken())
-	if o.Permits > 1 {
-		ticket, _, err := m.locker.FindTicket(ctx, o.Name, o.Label)
-		if err == nil {
-			_, err = m.locker.ConfirmTicket(ctx, ticket, opts...)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	lease, err := m.locker.Recover(ctx, o.Name, append(opts, redlock.WithAnySlot())...)
-	if err != nil {
-		return err
-	}
-	m.forget(o)          // the new lease is not cached, since the cache orders leases by their fencing tokens
-	defer lease.Detach() //nolint:errcheck // fails only if the lease is already lost
-	return finish(lease)
 }
 
 // adopt resumes and caches a lease that the owner acquired through another gateway, or through this gateway before a
