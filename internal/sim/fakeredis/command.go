@@ -31,7 +31,8 @@ type execution struct {
 // commands returns all commands by their names in lower case.
 func commands() map[string]command {
 	return map[string]command{
-		"client":        {arity: -2, run: unknownSubcommand},
+		"client":        {arity: -2, run: clientCommand},
+		"config":        {arity: -2, run: configCommand},
 		"del":           {arity: -2, run: del, keys: allKeys},
 		"eval":          {arity: -3, run: eval},
 		"evalsha":       {arity: -3, run: evalSHA},
@@ -52,6 +53,7 @@ func commands() map[string]command {
 		"pttl":          {arity: 2, run: pttl, keys: 1},
 		"script":        {arity: -2, run: scriptCommand},
 		"set":           {arity: -3, run: set, keys: 1},
+		"shutdown":      {arity: -1, run: shutdown},
 		"subscribe":     {arity: -2, run: subscribe},
 		"time":          {arity: 1, run: clockTime},
 		"unsubscribe":   {arity: -1, run: unsubscribe},
@@ -79,7 +81,11 @@ func (s *Server) execute(from *session, args []string) (reply Reply, alive bool)
 	}
 	from.wrote = false
 	e := execution{server: s, session: from, now: s.millis()}
-	return e.do(args, s.auditor(from.link.Client(), name, asked)), true
+	reply = e.do(args, s.auditor(from.link.Client(), name, asked))
+	if s.executed != nil {
+		s.executed(from.link.Client(), s.process())
+	}
+	return reply, true
 }
 
 // do executes a command of a client or of its script, and tells the observer about each of its keys.

@@ -17,6 +17,7 @@ func info(e *execution) Reply {
 	sections := map[string]string{
 		"server": fmt.Sprintf("# Server\r\nredis_version:%s\r\nrun_id:%s\r\nuptime_in_seconds:%d\r\n",
 			version, s.run(), int(time.Since(s.since).Seconds())),
+		"persistence": s.persistenceSection(),
 		"replication": fmt.Sprintf("# Replication\r\nrole:master\r\nmaster_replid:%s\r\nmaster_replid2:%s\r\n",
 			digest(s.run()), strings.Repeat("0", 40)) + s.replicas.info(s.name),
 		"stats": fmt.Sprintf("# Stats\r\nevicted_keys:0\r\nsync_full:0\r\nsync_partial_ok:%d\r\n", s.replicas.returns),

@@ -22,6 +22,8 @@ import (
 // and PX, SUBSCRIBE, TIME, UNSUBSCRIBE, WAIT, ZADD, ZCARD, ZRANGE, ZRANGEBYSCORE, ZREM and ZSCORE. All other commands are
 // unknown, including CLIENT SETINFO, as in Redis 7.0; the library ignores that error. There is one database, and no
 // password.
+//
+// For the operators' commands, it also supports the forms of CLIENT KILL, CONFIG GET and SHUTDOWN that they send.
 type Server struct {
 	name     string
 	number   int
@@ -30,6 +32,9 @@ type Server struct {
 	serve    func(net.Conn)
 	table    map[string]command
 	sessions sync.WaitGroup // only grows while mu is held
+
+	executed   func(int, Process)
+	appendOnly bool
 
 	mu        sync.Mutex
 	shut      bool
@@ -62,6 +67,11 @@ type Config struct {
 	// Serve, if not nil, takes over each accepted connection, so that another implementation of Redis can answer over the
 	// simulated network. It must close the connection. Of the server's faults, only Kill and Restart then have an effect.
 	Serve func(net.Conn)
+	// Executed is called after every command of a client, and after Audit, with a state that is valid during the call. It
+	// must not call the server or its links, and may be nil.
+	Executed func(client int, p Process)
+	// AppendOnly makes INFO report an append-only file. What the server keeps in a fault is up to the caller.
+	AppendOnly bool
 }
 
 // New returns an empty server without faults. number must be unique among the servers of a run, from 0. Its wall clock
@@ -72,6 +82,7 @@ func New(number int, clk clock.Clock, c Config) *Server {
 		wall: machine.NewWallClock(clk), since: time.Now().Add(-c.Uptime),
 		store: make(store), scripts: make(map[string]script), lua: newInterpreter(),
 		serve: c.Serve, replicas: newReplicas(c.Replicas),
+		executed: c.Executed, appendOnly: c.AppendOnly,
 	}
 }
 
