@@ -126,18 +126,11 @@ func TestProveGroupQuarantine_HoldersCanExtendAndRelease(t *testing.T) {
 func TestProveGroupFailover_StaleKeyIsNotTreatedAsLease(t *testing.T) {
 	t.Parallel()
 	f := newGroupFleet(t, 2)
-	old, stale, current := f.Members[0], f.Members[1], f.Members[2]
 	f.a.expect(t, "LOCK.ACQUIRE job one 100000", ":1")
-	testkit.Eventually(t, "the key is replicated", func() bool { return stale.Client.Exists(t.Context(), "job").Val() == 1 })
-	stale.StallReplication()
+	f.stallReplica(t)
 	f.b.expect(t, "LOCK.RELEASE job one", ":1") // gateway a still has the lease in its cache
 	f.b.expect(t, "LOCK.ACQUIRE job two 100000", ":1")
-
-	testkit.Must(t, old.Kill())
-	testkit.Must(t, stale.Promote(t.Context()))
-	testkit.Must(t, current.Follow(t.Context(), stale))
-	testkit.Must(t, stale.AwaitReplicas(t.Context(), current))
-	f.endpoint.Switch(stale)
+	f.failOver(t)
 
 	f.b.expect(t, "GET job", "one")
 	for _, at := range []*groupClient{f.a, f.b} {
@@ -150,7 +143,7 @@ func TestProveGroupFailover_StaleKeyIsNotTreatedAsLease(t *testing.T) {
 			at.expect(t, command, inQuarantine)
 		}
 	}
-	if left := stale.Client.PTTL(t.Context(), "job").Val(); left > 100*time.Second {
+	if left := f.Members[1].Client.PTTL(t.Context(), "job").Val(); left > 100*time.Second {
 		t.Errorf("the stale key was extended to %v, want at most 100s", left)
 	}
 }
