@@ -8,6 +8,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/judge"
 	"github.com/quorumlock/quorumlock/chaos/load"
 	"github.com/quorumlock/quorumlock/chaos/sim"
+	"github.com/quorumlock/quorumlock/internal/sim/seeds"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
@@ -53,7 +54,7 @@ func TestSimulatedBrokenAssumptions_CauseReportedMutualExclusionViolation(t *tes
 		t.Run(name, func(t *testing.T) {
 			for _, s := range simulators {
 				t.Run(s.name, func(t *testing.T) {
-					for _, seed := range seeds(t, 3) {
+					for _, seed := range seeds.Selected(t, 3) {
 						scenario := violatingScenario(tc.about, ttl, tc.schedule)
 						scenario.Load.Open = tc.open
 						r, _ := s.play(t, seed, scenario, sim.Network{})

@@ -10,6 +10,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/judge"
 	"github.com/quorumlock/quorumlock/chaos/load"
 	"github.com/quorumlock/quorumlock/chaos/sim"
+	"github.com/quorumlock/quorumlock/internal/sim/seeds"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock/stampede"
 )
@@ -181,7 +182,7 @@ func playCaches(t *testing.T, seedCount int) {
 	for name, row := range cacheProperties {
 		t.Run(strings.ReplaceAll(name, " ", "-"), func(t *testing.T) {
 			loads, calls, broken := 0, 0, 0
-			all := seeds(t, seedCount)
+			all := seeds.Selected(t, seedCount)
 			for _, seed := range all {
 				s := row.scenario(seed)
 				s.Holds = row.judges

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/quorumlock/quorumlock/chaos/profile"
+	"github.com/quorumlock/quorumlock/internal/sim/seeds"
 )
 
 // hashes runs the seeds on every simulator, and returns the hashes of the histories.
@@ -16,7 +17,7 @@ func hashes(t *testing.T, seedCount int) []string {
 	var list []string
 	for _, s := range simulators {
 		for _, p := range profile.Profiles() {
-			for _, seed := range seeds(t, seedCount) {
+			for _, seed := range seeds.Selected(t, seedCount) {
 				r, _ := s.play(t, seed, p.Scenario(seed), p.Network)
 				list = append(list, fmt.Sprintf("%s/%s/%d %s", s.name, p.Name, seed, r.Hash))
 			}

@@ -10,6 +10,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/judge"
 	"github.com/quorumlock/quorumlock/chaos/load"
 	"github.com/quorumlock/quorumlock/chaos/sim"
+	"github.com/quorumlock/quorumlock/internal/sim/seeds"
 )
 
 // pausedHolders returns a scenario in which clients read, modify and write a register. One client after another is
@@ -44,7 +45,7 @@ func TestSimulatedFencing_PreventsLostUpdates(t *testing.T) {
 	for _, s := range simulators {
 		for name, fencing := range map[string]experiment.Fencing{"unfenced": experiment.Unfenced, "fenced": experiment.Fenced} {
 			lost, refused := 0, 0
-			for _, seed := range seeds(t, 3) {
+			for _, seed := range seeds.Selected(t, 3) {
 				r, h := s.play(t, seed, pausedHolders(fencing), sim.Network{})
 				if !r.OK() {
 					t.Errorf("%s, %s, seed %d:\n%s", s.name, name, seed, textOf(t, r))
@@ -67,7 +68,7 @@ func TestSimulatedTokens_IgnoreWrongClientClocks(t *testing.T) {
 	skipUnderRace(t)
 	for _, s := range simulators {
 		raised := 0
-		for _, seed := range seeds(t, 4) {
+		for _, seed := range seeds.Selected(t, 4) {
 			scenario := pausedHolders(experiment.Fenced)
 			scenario.Schedule, scenario.Least.Faults, scenario.Least.Fenced = nil, nil, 0
 			began := uint64(time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC).UnixMicro())

@@ -8,6 +8,7 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/experiment"
 	"github.com/quorumlock/quorumlock/chaos/judge"
 	"github.com/quorumlock/quorumlock/chaos/profile"
+	"github.com/quorumlock/quorumlock/internal/sim/seeds"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
@@ -47,7 +48,7 @@ func TestSimulatedProfiles_DetectLockWithoutRestartGuardOrWakeUps(t *testing.T) 
 		}
 		for _, s := range simulators {
 			t.Run(s.name+"/"+p.Name, func(t *testing.T) {
-				for _, seed := range seeds(t, 15) {
+				for _, seed := range seeds.Selected(t, 15) {
 					scenario := p.Scenario(seed)
 					scenario.Load.Open = tc.open
 					r, _ := s.play(t, seed, scenario, p.Network)

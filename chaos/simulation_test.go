@@ -21,6 +21,8 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/judge"
 	"github.com/quorumlock/quorumlock/chaos/profile"
 	"github.com/quorumlock/quorumlock/chaos/sim"
+	"github.com/quorumlock/quorumlock/internal/sim/exceptions"
+	"github.com/quorumlock/quorumlock/internal/sim/seeds"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
@@ -75,31 +77,6 @@ func (s simulator) play(t *testing.T, seed uint64, scenario experiment.Scenario,
 		t.Fatalf("seed %d: %v", seed, err)
 	}
 	return report, history
-}
-
-// seeds returns the seeds in REDLOCK_SEEDS, such as "42", "100-200" or "1,5-7". By default, it returns the first few.
-func seeds(t *testing.T, seedCount int) []uint64 {
-	t.Helper()
-	text := os.Getenv("REDLOCK_SEEDS")
-	if text == "" {
-		text = fmt.Sprintf("1-%d", seedCount)
-	}
-	var list []uint64
-	for part := range strings.SplitSeq(text, ",") {
-		first, last, isRange := strings.Cut(part, "-")
-		from, err := strconv.ParseUint(first, 10, 64)
-		to := from
-		if err == nil && isRange {
-			to, err = strconv.ParseUint(last, 10, 64)
-		}
-		if err != nil || to < from {
-			t.Fatalf("REDLOCK_SEEDS=%q: want a seed, a range such as 100-200, or several of them with commas", text)
-		}
-		for seed := from; seed <= to; seed++ {
-			list = append(list, seed)
-		}
-	}
-	return list
 }
 
 // A tally sums up the results of several seeds.
@@ -225,7 +202,7 @@ func simulateAll(t *testing.T, seedCount int) *tally {
 			for _, p := range profile.Profiles() {
 				t.Run(p.Name, func(t *testing.T) {
 					var y tally
-					for _, seed := range seeds(t, seedCount) {
+					for _, seed := range seeds.Selected(t, seedCount) {
 						// Each seed is a separate test, so that the output names a seed that hangs or panics.
 						ok := t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
 							r, h := s.play(t, seed, p.Scenario(seed), p.Network)
@@ -312,13 +289,19 @@ func firstViolation(r judge.Report) (experiment.Violation, bool) {
 }
 
 // While faults stay within the lock's assumptions, no invariant is violated, for every profile and on both simulators.
-// Scripts and the mutant runner select the subtests by name, as in TestSimulation/memory/edge.
+// Scripts and the mutant runner select the subtests by name, as in TestSimulation/memory/edge. The profiles of package
+// exceptions have their own clients and checks, and run as TestSimulation/exceptions.
 func TestSimulation(t *testing.T) {
 	seedCount := 100 // seeds for each profile on each simulator
 	if raceEnabled {
 		seedCount = 1
 	}
 	simulateAll(t, seedCount)
+	t.Run("exceptions", func(t *testing.T) {
+		for _, p := range exceptions.Profiles() {
+			t.Run(p.Name, func(t *testing.T) { p.Test(t, seeds.Selected(t, seedCount)) })
+		}
+	})
 }
 
 // This test runs every profile on both simulators, like TestSimulation, but with 5,000 seeds in total.
@@ -334,12 +317,17 @@ func TestProveSimulation_ViolatesNoInvariantInThousandsOfSeeds(t *testing.T) {
 
 // scripts/simulate starts one process for each profile, so it has its own list of profiles, which must be complete.
 func TestSimulateScript_ListsEveryProfile(t *testing.T) {
-	var names []string
+	var usual, exceptional []string
 	for _, p := range profile.Profiles() {
-		names = append(names, p.Name)
+		usual = append(usual, p.Name)
+	}
+	for _, p := range exceptions.Profiles() {
+		exceptional = append(exceptional, p.Name)
 	}
 	script, err := os.ReadFile("../scripts/simulate")
-	if want := "for profile in " + strings.Join(names, " ") + ";"; err != nil || !strings.Contains(string(script), want) {
-		t.Errorf("scripts/simulate lacks %q: %v", want, err)
+	for _, names := range [][]string{usual, exceptional} {
+		if want := "for profile in " + strings.Join(names, " ") + ";"; err != nil || !strings.Contains(string(script), want) {
+			t.Errorf("scripts/simulate lacks %q: %v", want, err)
+		}
 	}
 }

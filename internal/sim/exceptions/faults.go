@@ -44,15 +44,17 @@ func (w *world) executed(s *server, client int, p fakeredis.Process) {
 	}
 }
 
-// snapshot lets a server save its data.
-func (w *world) snapshot(s *server) {
+// snapshot lets a server save its data, unless it is down, and returns the index of the snapshot.
+func (w *world) snapshot(s *server) (index uint64, taken bool) {
 	load := s.Successor(0)
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if !s.down {
-		s.snapshots = append(s.snapshots, load)
-		w.judge.note("node %d takes snapshot %d", s.number, len(s.snapshots))
+	if s.down {
+		return 0, false
 	}
+	w.judge.note("node %d takes snapshot %d", s.number, len(s.snapshots))
+	s.snapshots = append(s.snapshots, load)
+	return uint64(len(s.snapshots) - 1), true
 }
 
 // crash stops a server, and starts it again after downtime. For olderSnapshot, pick chooses the snapshot.
@@ -81,7 +83,7 @@ func (w *world) crash(s *server, l loss, pick uint64, downtime time.Duration) {
 	case l == lastSnapshot && n > 0:
 		s.snapshots[n-1]()
 	case l == olderSnapshot && n > 0:
-		w.judge.note("node %d loads snapshot %d", s.number, 1+pick%n)
+		w.judge.note("node %d loads snapshot %d", s.number, pick%n)
 		s.snapshots[pick%n]()
 	}
 	time.AfterFunc(downtime, func() {
@@ -136,24 +138,40 @@ func (w *world) disturb(client int, s *server, d time.Duration, what string, beg
 	time.AfterFunc(d, end)
 }
 
-// provoke may inject faults just as a client makes a call: the windows that matter are too short to hit by chance.
+// provoke may inject a fault just as a client makes a call: the windows that matter are too short to hit by chance.
 func (w *world) provoke(r *rng.Rand, client int) {
-	nodes := w.list()
-	s := w.servers[oneOf(r, nodes...)]
-	switch r.Pick(20) {
-	case 0, 1:
+	if !r.Share(w.provocations) {
+		return
+	}
+	switch s := w.servers[oneOf(r, w.list()...)]; r.Pick(3) {
+	case 0:
 		w.cut(r, client, s, r.UpTo(shortTTL))
-	case 2, 3:
+	case 1:
 		w.slowDown(r, client, s, r.UpTo(shortTTL))
-	case 4:
+	default:
 		w.snapshot(s)
-	case 5:
-		// One node misses the call, and another one may lose it.
-		w.cut(r, client, s, r.UpTo(shortTTL))
-		other := w.servers[oneOf(r, nodes...)]
-		w.snapshot(other)
-		if l := oneOf(r, w.losses...); r.Share(0.5) && !w.judge.inQuarantine() {
-			time.AfterFunc(r.UpTo(700*time.Millisecond), func() { w.crash(other, l, 0, time.Millisecond) })
+	}
+}
+
+// prepareRollback lets some nodes take a snapshot before a client's call, and may cut the client off from another node. The
+// returned function makes the former crash and load that snapshot. Few nodes then know what has happened in between.
+func (w *world) prepareRollback(r *rng.Rand, client int) (rollBack func()) {
+	list := w.list()
+	order := r.Some(len(list), len(list))
+	n := oneOf(r, 1, len(list)/2+1, len(list))
+	if n < len(list) && r.Share(0.8) {
+		w.cut(r, client, w.servers[list[order[n]]], r.UpTo(longTTL))
+	}
+	var crashes []func()
+	for _, i := range order[:n] {
+		s, downtime := w.servers[list[i]], r.UpTo(20*time.Millisecond)
+		if snapshot, taken := w.snapshot(s); taken {
+			crashes = append(crashes, func() { w.crash(s, olderSnapshot, snapshot, downtime) })
+		}
+	}
+	return func() {
+		for _, crash := range crashes {
+			crash()
 		}
 	}
 }
@@ -176,7 +194,7 @@ func (w *world) injectFaults(every time.Duration) {
 			}
 		}
 		w.sleep(r.UpTo(shortTTL))
-		if r.Share(0.3) { // as in a reboot of all machines: a tool may reach the servers before any lock client
+		if r.Share(0.4) { // as in a reboot of all machines: a tool may reach the servers before any lock client
 			d := r.Between(500*time.Millisecond, 2*time.Second)
 			for client := range lockClients {
 				for _, s := range w.servers {

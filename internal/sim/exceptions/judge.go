@@ -108,6 +108,13 @@ func (j *judge) inQuarantine() bool {
 	return !j.hasMajority(func(n *nodeView) bool { return n.open })
 }
 
+// crashes returns how often servers have crashed so far.
+func (j *judge) crashes() int {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return j.report.Counts["crashes"]
+}
+
 // An issuedToken is a fencing token, and the time at which its owner got it.
 type issuedToken struct {
 	token uint64

@@ -76,14 +76,38 @@ func (j *judge) checkPromises(rule Rule) {
 			j.violate(rule, "a majority could grant %v, which %s has promised to %s until %v", p.keys, p.by, p.owner, j.at(p.until))
 		}
 	}
+	j.checkCapacity(rule)
+}
+
+// checkCapacity reports a promise without a slot if a majority could grant more permits before its deadline than the owners
+// leave free. That happens if two promises rest on the same slot. The caller holds mu.
+func (j *judge) checkCapacity(rule Rule) {
+	running := j.runningPromises()
+	slices.SortStableFunc(running, func(a, b *promise) int { return b.until.Compare(a.until) })
+	i := slices.IndexFunc(running, func(p *promise) bool { return len(p.keys) > 1 })
+	if i < 0 || slices.ContainsFunc(running, func(p *promise) bool { return p.broken }) {
+		return
+	}
+	unknown := running[i]
+	for ; i < len(running); i++ {
+		holders, until := i+1, running[i].until
+		free := slices.DeleteFunc(slices.Clone(unknown.keys), func(key string) bool {
+			return !j.hasMajority(func(n *nodeView) bool { return n.open && expiryOf(n.keys[key]).Before(until) })
+		})
+		if holders+len(free) > len(unknown.keys) {
+			unknown.broken = true
+			j.violate(rule, "after %s, %d owners have a permit until %v, and a majority could grant %v", unknown.by, holders, j.at(until), free)
+			return
+		}
+	}
 }
 
 // checkExclusion compares a new promise with the others. All promises of a run are for one lock. The caller holds mu.
 func (j *judge) checkExclusion(p *promise, permits int) {
-	running := j.runningPromises()
 	if !p.running() {
 		return
 	}
+	running := j.runningPromises()
 	if len(running) > permits {
 		j.violate(Exclusion, "after %s, %d owners hold a lock with %d permits", p.by, len(running), permits)
 		return

@@ -28,6 +28,9 @@ type owner struct {
 	// until is the deadline of the latest lease, and holds is true from an acquisition until the owner is done with the lease.
 	until time.Time
 	holds bool
+	// rollBack, unless nil, is a fault that follows the owner's next successful replies, whose number is in repliesLeft.
+	rollBack    func()
+	repliesLeft int
 }
 
 // stopMargin is the time before its deadline at which an owner makes no more calls for a lease.
@@ -36,30 +39,39 @@ const stopMargin = 150 * time.Millisecond
 // play starts the owner.
 func (o *owner) play(p protocol) {
 	o.repeat(func(r *rng.Rand) {
-		o.sleep(r.UpTo(oneOf(r, 50*time.Millisecond, 600*time.Millisecond)))
+		o.sleep(r.UpTo(250 * time.Millisecond))
+		if o.judge.inQuarantine() {
+			o.sleep(r.UpTo(time.Second))
+		}
+		crashes := o.judge.crashes()
 		if p.acquire(r); o.left() <= 0 {
 			return
 		}
 		o.setHolds(true)
 		defer o.setHolds(false)
-		// Most leases are short, so that snapshots have stale keys. Some outlast a quarantine.
-		persistent := r.Share(0.7)
+		// Most leases are short, so that snapshots have stale keys. Many of those that meet a fault outlast its quarantine.
+		persistent := r.Share(0.8)
 		for calls := oneOf(r, 0, 0, 1, 2, 6); o.ctx.Err() == nil; calls-- {
-			o.sleep(r.UpTo(min(o.left()/2, 500*time.Millisecond)))
-			if persistent && o.judge.inQuarantine() {
-				calls = max(calls, 2)
+			pause := 300 * time.Millisecond
+			if o.judge.inQuarantine() {
+				pause = 700 * time.Millisecond
+			}
+			o.sleep(r.UpTo(min(o.left()/2, pause)))
+			if latest := o.judge.crashes(); persistent && (latest > crashes || o.judge.inQuarantine()) {
+				calls, crashes = max(calls, 3), latest
 			}
 			if calls <= 0 || o.left() < stopMargin {
 				break
 			}
 			p.keep(r)
 		}
-		if r.Share(0.1) || o.left() < stopMargin {
+		if r.Share(0.05) || o.left() < stopMargin {
 			time.Sleep(o.left()) // the lease expires
 			return
 		}
 		o.shorten(time.Now())
 		p.release(r)
+		o.sleep(r.UpTo(400 * time.Millisecond)) // another owner gets a chance
 	})
 }
 
@@ -86,6 +98,29 @@ func (o *owner) told(keys []string, until time.Time, by string) {
 	}
 	o.until = later(o.until, until)
 	o.judge.promised(promise{owner: o.name, keys: keys, until: o.until, by: by}, o.permits)
+	if o.repliesLeft--; o.repliesLeft == 0 {
+		o.rollBack()
+		o.rollBack = nil
+	}
+}
+
+// beforeCall may inject or prepare faults for a call at a client.
+func (o *owner) beforeCall(r *rng.Rand, client int) {
+	o.provoke(r, client)
+	o.state.Lock()
+	defer o.state.Unlock()
+	share := o.forgottenKeeps
+	if !time.Now().Before(o.until) {
+		share = o.forgottenReleases
+	}
+	if o.holds && r.Share(share) && !o.judge.inQuarantine() {
+		o.rollBack, o.repliesLeft = o.prepareRollback(r, client), oneOf(r, 1, 1, 1, 2)
+	}
+}
+
+// choose makes one of the calls, and the run's favorite more often than the others.
+func (o *owner) choose(r *rng.Rand, calls ...func(*rng.Rand)) {
+	oneOf(r, calls[o.favorite%len(calls)], oneOf(r, calls...))(r)
 }
 
 // shorten gives up the time after until.

@@ -85,7 +85,7 @@ type gatewayOwner struct {
 
 // send sends a command, and returns its reply, which is nil after an error, and a description of the command.
 func (o gatewayOwner) send(r *rng.Rand, f *frontend, database int, args ...any) (reply any, command string) {
-	o.provoke(r, f.client)
+	o.beforeCall(r, f.client)
 	command = fmt.Sprintf("%s at %s", strings.TrimSpace(fmt.Sprintln(args...)), clientName(f.client))
 	o.judge.note("%s sends %s", o.name, command)
 	reply, err := f.databases[database].Do(context.Background(), args...).Result()
@@ -130,14 +130,7 @@ func (o *commandOwner) acquire(r *rng.Rand) {
 }
 
 func (o *commandOwner) keep(r *rng.Rand) {
-	switch r.Pick(6) {
-	case 0:
-		o.acquire(r)
-	case 1:
-		together(r, o.acquire, o.extend)
-	default:
-		o.extend(r)
-	}
+	o.choose(r, o.extend, o.extend, o.extend, o.acquire, func(r *rng.Rand) { together(r, o.acquire, o.extend) })
 }
 
 func (o *commandOwner) extend(r *rng.Rand) {

@@ -45,7 +45,7 @@ type leaseCall struct {
 func (o *lockerOwner) call(r *rng.Rand, c leaseCall, opts ...redlock.AcquireOption) {
 	client := r.Pick(lockClients)
 	locker := o.lockers[client].Load()
-	o.provoke(r, client)
+	o.beforeCall(r, client)
 	ttl, sent := someTTL(r, locker.MaxTTL()), time.Now()
 	by := fmt.Sprintf("%s with TTL %v at %s", c.name, ttl, clientName(client))
 	o.judge.note("%s calls %s", o.name, by)
@@ -80,22 +80,13 @@ func (o *lockerOwner) acquire(r *rng.Rand) {
 func (o *lockerOwner) keep(r *rng.Rand) {
 	lease, client := o.lease, o.client
 	extend := func(r *rng.Rand) {
-		o.provoke(r, client)
+		o.beforeCall(r, client)
 		ttl := someTTL(r, o.lockers[client].Load().MaxTTL())
 		if err := lease.ExtendFor(context.Background(), ttl); err == nil {
 			o.toldBy(lease, fmt.Sprintf("ExtendFor %v at %s", ttl, clientName(client)))
 		}
 	}
-	switch r.Pick(8) {
-	case 0, 1:
-		o.recover(r)
-	case 2:
-		together(r, o.recover, extend)
-	case 3, 4:
-		o.resume(r)
-	default:
-		extend(r)
-	}
+	o.choose(r, extend, o.recover, o.recover, o.resume, o.resume, func(r *rng.Rand) { together(r, o.recover, extend) })
 }
 
 // takeoverOptions returns some of the options for a takeover, and their names.
@@ -134,6 +125,6 @@ func (o *lockerOwner) resume(r *rng.Rand) {
 }
 
 func (o *lockerOwner) release(r *rng.Rand) {
-	o.provoke(r, o.client)
+	o.beforeCall(r, o.client)
 	_ = o.lease.Release(context.Background()) // a lock that stays expires
 }

@@ -27,7 +27,7 @@ func Profiles() []Profile {
 		{"recover", takeovers, 25 * time.Second, setUpRecover},
 		{"holds", []string{"holds", "openings after a loss"}, 40 * time.Second, setUpHolds},
 		{"restart", []string{"promises", "read-only commands", "openings"}, 25 * time.Second, setUpRestart},
-		{"lower", commands, 35 * time.Second, setUpLower},
+		{"lower", commands, 40 * time.Second, setUpLower},
 		{"reconfigure", []string{"promises", "reconfigurations", "openings"}, 40 * time.Second, setUpReconfigure},
 	}
 }
@@ -37,7 +37,7 @@ func Profiles() []Profile {
 func Libraries(scripts Scripts) Profile {
 	covers := []string{"takeovers", "openings after a loss"}
 	return Profile{"libraries", covers, 25 * time.Second, func(w *world, r *rng.Rand) {
-		frontends := w.startGateways(r)
+		frontends := w.startGateways(r, 1)
 		for _, o := range w.newOwners(2, 1) {
 			o.play(libraryOwner{gatewayOwner{o, frontends}, scripts})
 		}
@@ -62,6 +62,19 @@ func (w *world) startFleet(r *rng.Rand, nodes int, sameMaxTTL bool, policies ...
 	w.start(nodes, nodes, appendOnly)
 }
 
+// injectRollbacks starts the faults of the profiles for takeovers. Either most crashes follow the holders' calls, or none do.
+func (w *world) injectRollbacks(r *rng.Rand, permits int) {
+	if r.Share(0.2) {
+		w.injectFaults(shortTTL)
+		return
+	}
+	w.forgottenKeeps, w.forgottenReleases = 0.3, 0.2
+	if permits > 1 { // a forgotten release leaves a key in a slot that its owner may no longer have
+		w.forgottenKeeps, w.forgottenReleases = 0.02, 0.8
+	}
+	w.injectFaults(4 * longTTL)
+}
+
 // newOwners returns n owners of a lock with that many permits.
 func (w *world) newOwners(n, permits int) (owners []*owner) {
 	for _, name := range []string{"ann", "bob", "cyd"}[:n] {
@@ -71,17 +84,17 @@ func (w *world) newOwners(n, permits int) (owners []*owner) {
 }
 
 // startGateways starts the nodes, their faults, and two gateways, which may have different MaxTTLs.
-func (w *world) startGateways(r *rng.Rand) []*frontend {
+func (w *world) startGateways(r *rng.Rand, permits int) []*frontend {
 	second := oneOf(r, longTTL, longTTL, shortTTL)
 	w.startFleet(r, oneOf(r, 1, 3, 3), second == longTTL, redlock.GuardDefault, redlock.GuardStrict)
 	w.judge.note("the gateways have the MaxTTLs %v and %v", longTTL, second)
-	w.injectFaults(1500 * time.Millisecond)
+	w.injectRollbacks(r, permits)
 	return []*frontend{w.newFrontend(r, 0, longTTL), w.newFrontend(r, 1, second)}
 }
 
 // setUpCommands lets owners use the gateway's own commands. With several permits, all, some or none of them ask for their slot.
 func setUpCommands(w *world, r *rng.Rand, permits int) {
-	frontends, share := w.startGateways(r), oneOf(r, 0, 0.5, 1)
+	frontends, share := w.startGateways(r, permits), oneOf(r, 0, 0.5, 1)
 	for _, o := range w.newOwners(permits+1, permits) {
 		o.play(&commandOwner{gatewayOwner: gatewayOwner{o, frontends}, asksForSlot: permits > 1 && r.Share(share)})
 	}
@@ -101,9 +114,9 @@ func (w *world) startLockers(r *rng.Rand, owners, permits int, maxTTL time.Durat
 }
 
 func setUpRecover(w *world, r *rng.Rand) {
-	maxTTL, permits := oneOf(r, longTTL, longTTL, shortTTL), oneOf(r, 1, 1, 2)
+	maxTTL, permits := oneOf(r, longTTL, longTTL, shortTTL), oneOf(r, 1, 2)
 	w.startFleet(r, oneOf(r, 1, 3, 3, 5), maxTTL == longTTL, redlock.GuardDefault, redlock.GuardStrict)
-	w.injectFaults(1500 * time.Millisecond)
+	w.injectRollbacks(r, permits)
 	w.startLockers(r, permits+1, permits, maxTTL)
 }
 
@@ -137,9 +150,9 @@ func setUpRestart(w *world, r *rng.Rand) {
 // setUpLower lets the operator run lower-ttl before and after the last client with the long MaxTTL has stopped.
 func setUpLower(w *world, r *rng.Rand) {
 	w.startFleet(r, oneOf(r, 1, 3), false, redlock.GuardDefault, redlock.GuardStrict)
-	w.injectFaults(6 * time.Second)
+	w.injectFaults(3 * longTTL)
 	lockers := w.startLockers(r, 1, 1, shortTTL)
-	long, stop := true, time.Now().Add(r.UpTo(3*longTTL))
+	long, stop := true, time.Now().Add(r.UpTo(2*longTTL))
 	w.repeat(func(r *rng.Rand) {
 		w.sleep(r.UpTo(time.Second))
 		if long && time.Now().After(stop) {
@@ -148,7 +161,7 @@ func setUpLower(w *world, r *rng.Rand) {
 		}
 		if w.lowerMaxTTL(r) {
 			w.crashSome(r, w.list()) // the quarantine is now as short as it gets
-			w.sleep(2 * longTTL)
+			w.sleep(longTTL)
 		}
 	})
 }

@@ -2,6 +2,7 @@ package exceptions
 
 import (
 	"context"
+	"math"
 	"runtime"
 	"strconv"
 	"testing"
@@ -21,6 +22,7 @@ func (p Profile) Play(t *testing.T, seed uint64) (report Report) {
 		ctx, cancel := context.WithTimeout(t.Context(), p.length)
 		defer cancel()
 		w, r := &world{t: t, seed: seed, ctx: ctx}, rng.New(seed)
+		w.provocations, w.favorite = oneOf(&r, 0.03, 0.1, 0.3), r.Pick(math.MaxInt32)
 		p.setUp(w, &r)
 		report = w.finish()
 	})

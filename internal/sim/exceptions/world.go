@@ -63,6 +63,12 @@ type world struct {
 	policy  redlock.GuardPolicy
 	// losses are the ways in which a crashed server may come back. Some occur more than once, to be more likely.
 	losses []loss
+	// provocations is the share of calls that meet a fault.
+	provocations float64
+	// forgottenKeeps and forgottenReleases are the shares of these calls before which a rollback is prepared.
+	forgottenKeeps, forgottenReleases float64
+	// favorite chooses the call that holders prefer. A run that has many calls of one kind finds the faults that need several.
+	favorite int
 
 	mu sync.Mutex
 	// calmUntil is the time before which no server crashes.
