@@ -17,32 +17,34 @@ func (w *world) runJobs(client int, locker *redlock.Locker) {
 		w.sleep(r.UpTo(400 * time.Millisecond))
 		ttl, length := oneOf(r, time.Second, shortTTL, longTTL), oneOf(r, longTTL, r.Between(time.Second, longTTL))
 		option, by := redlock.WithMinHold(length), "WithMinHold"
-		if r.Share(0.4) {
+		renewed := r.Share(0.4)
+		if renewed {
 			length = oneOf(r, length, longTTL+r.UpTo(longTTL/2))
 			option, by = redlock.WithRenewedHold(length), "WithRenewedHold"
 		}
 		sent := time.Now()
 		h := &hold{
 			owner: name, by: fmt.Sprintf("%s(%v), TTL %v", by, length.Round(time.Millisecond), ttl),
-			until: sent.Add(validity(length)), mayEnd: length > longTTL, certain: sent.Add(validity(ttl)),
+			until: sent.Add(validity(length)), mayEnd: renewed, certain: sent.Add(validity(ttl)),
 		}
 		ran := false
-		err := locker.TryDo(w.ctx, lockName, func(context.Context, *redlock.Lease) error {
+		err := locker.TryDo(w.ctx, lockName, func(_ context.Context, lease *redlock.Lease) error {
 			ran = true
 			w.judge.holdBegan(lockName, h)
 			w.provoke(r, client)
 			time.Sleep(r.UpTo(oneOf(r, 100*time.Millisecond, 2*time.Second)))
 			w.disturbRelease(r, client)
+			stored := time.Until(sent.Add(length)) < longTTL // the rest of a longer hold needs renewals
+			err := lease.Release(context.Background())       // TryDo would not report a release that has failed
+			w.judge.note("%s has released the lock: %.90v", name, fmt.Sprint(err))
+			if err == nil && stored {
+				w.judge.promised(promise{owner: name, keys: []string{lockName}, until: h.until, by: "the release with " + h.by}, 1)
+			}
 			return nil
 		}, redlock.WithHolder(name), redlock.WithTTL(ttl), option)
-		if !ran {
-			return
+		if ran {
+			w.judge.holdEnded(h, errors.Join(err, locker.AwaitHolds(context.Background())) != nil)
 		}
-		w.judge.note("%s has released the lock: %.90v", name, fmt.Sprint(err))
-		if err == nil && !h.mayEnd {
-			w.judge.promised(promise{owner: name, keys: []string{lockName}, until: h.until, by: "the release with " + h.by}, 1)
-		}
-		w.judge.holdEnded(h, errors.Join(err, locker.AwaitHolds(context.Background())) != nil)
 	})
 }
 

@@ -22,8 +22,8 @@ const (
 	SafeOpening Rule = "safe-opening"
 	// ReadOnly means that a read-only command changes nothing that a lock client decides by.
 	ReadOnly Rule = "read-only"
-	// KeepsHold means that no lock is granted again within a hold, unless the hold exceeds MaxTTL and its holder has been
-	// told that it has lost the lock.
+	// KeepsHold means that no lock is granted again within a hold, unless it is a WithRenewedHold, and its holder has
+	// been told that it has lost the lock.
 	KeepsHold Rule = "keeps-hold"
 	// EndsOldList means that a reconfiguration succeeds only if each removed node that it can reach refuses clients.
 	EndsOldList Rule = "ends-old-list"

@@ -146,13 +146,15 @@ func (m *mover) move(r *rng.Rand) {
 }
 
 // keepsLongestTTL reports whether a command can learn the clients' MaxTTL from the nodes, and if so keeps faults away until it
-// has asked. A node that a command has drained must know the value, even if no client has ever used it.
+// has asked. A node that is drained must know the value, even if no client has ever used it.
 func (m *mover) keepsLongestTTL() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	known := slices.ContainsFunc(m.servers, func(s *server) bool {
-		stored, _ := time.ParseDuration(s.Process().Hash(metaKey)["tmax"] + "ms")
-		return !s.down && (stored >= longTTL || m.drained[s.Link(operatorClient).Options().Addr].After(s.crashed.Add(inFlight)))
+		meta := s.Process().Hash(metaKey)
+		stored, _ := time.ParseDuration(meta["tmax"] + "ms")
+		drained := meta["cfg"] == "0" && m.drained[s.Link(operatorClient).Options().Addr].After(s.crashed.Add(inFlight))
+		return !s.down && (stored >= longTTL || drained)
 	})
 	if known {
 		m.calmUntil = time.Now().Add(4 * inFlight)

@@ -39,8 +39,8 @@ func (r Report) Explain() string {
 	for _, v := range r.Violations {
 		fmt.Fprintf(&text, "%s at %v: %s\n", v.Rule, v.At.Round(time.Millisecond), v.What)
 	}
-	for _, l := range r.timeline {
-		if len(r.Violations) > 0 && (l.at == 0 || l.at >= r.Violations[0].At-explained && l.at <= r.Violations[0].At) {
+	for i, l := range r.timeline {
+		if len(r.Violations) > 0 && (i == 0 || l.at >= r.Violations[0].At-explained && l.at <= r.Violations[0].At) {
 			fmt.Fprintf(&text, "%9.4f %s\n", l.at.Seconds(), fmt.Sprintf(l.format, l.args...))
 		}
 	}
