@@ -36,10 +36,11 @@ const seedsForCoverage = 20
 // few of the events that the profile is for.
 func (p Profile) Test(t *testing.T, seeds []uint64) {
 	t.Helper()
-	counts := make(map[string]int)
+	counts, played := make(map[string]int), 0 // the flag -run may select only some seeds
 	for _, seed := range seeds {
 		passed := t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
 			report := p.Play(t, seed)
+			played++
 			for event, n := range report.Counts {
 				counts[event] += n
 			}
@@ -51,10 +52,10 @@ func (p Profile) Test(t *testing.T, seeds []uint64) {
 			return
 		}
 	}
-	t.Logf("%d seeds, %v of virtual time, %v", len(seeds), time.Duration(len(seeds))*p.length, counts)
+	t.Logf("%d seeds, %v of virtual time, %v", played, time.Duration(played)*p.length, counts)
 	for _, event := range p.covers {
-		if len(seeds) >= seedsForCoverage && counts[event] < len(seeds) {
-			t.Errorf("%d %s in %d seeds: too few to show anything", counts[event], event, len(seeds))
+		if played >= seedsForCoverage && counts[event] < played {
+			t.Errorf("%d %s in %d seeds: too few to show anything", counts[event], event, played)
 		}
 	}
 }
