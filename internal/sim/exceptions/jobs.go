@@ -34,10 +34,9 @@ func (w *world) runJobs(client int, locker *redlock.Locker) {
 			w.provoke(r, client)
 			time.Sleep(r.UpTo(oneOf(r, 100*time.Millisecond, 2*time.Second)))
 			w.disturbRelease(r, client)
-			stored := time.Until(sent.Add(length)) < longTTL // the rest of a longer hold needs renewals
-			err := lease.Release(context.Background())       // TryDo would not report a release that has failed
+			err := lease.Release(context.Background()) // TryDo would not report a release that has failed
 			w.judge.note("%s has released the lock: %.90v", name, fmt.Sprint(err))
-			if err == nil && stored {
+			if renews := len(locker.Leases()) > 0; err == nil && !renews {
 				w.judge.promised(promise{owner: name, keys: []string{lockName}, until: h.until, by: "the release with " + h.by}, 1)
 			}
 			return nil
