@@ -27,6 +27,7 @@ func WithCheckTime(d time.Duration) CheckOption {
 // may only access certain names. If another client holds that lock on a node, Check does not touch it. Default: a random
 // name.
 func WithCheckName(name string) CheckOption {
+	name = strings.Clone(name)
 	return checkOption(func(c *doctor.Check) { c.Name = name })
 }
 

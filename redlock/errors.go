@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/quorumlock/quorumlock/clock"
@@ -167,6 +168,7 @@ func (l *Locker) fromEngine(name string, err error) error {
 	if !isFailure {
 		return fmt.Errorf("redlock: lock %q: %w", name, err)
 	}
+	name = strings.Clone(name) // the error outlives the call
 	if involvesQuarantine(failure) {
 		// Waiting for the quarantine is useless if the nodes that the attempt did not wait for can never grant the lock.
 		if failure = l.orUnguarded(clock.Never, failure); involvesQuarantine(failure) {
@@ -195,6 +197,7 @@ func (l *Locker) fromEngine(name string, err error) error {
 
 // noQuorumFor returns the ErrNoQuorum of the named lock. Its text ends with advice.
 func noQuorumFor(name string, failure error, advice string) error {
+	name = strings.Clone(name)
 	text := func() string { return fmt.Sprintf("%v for %q: %v%s", ErrNoQuorum, name, failure, advice) }
 	return &lazyError{text, []error{ErrNoQuorum, failure}}
 }

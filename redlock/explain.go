@@ -48,7 +48,7 @@ func (l *Locker) explainWait(c *call, failure *quorum.MissError) {
 	case failure == nil || failure.Cause() == quorum.Split:
 	case isEndless(failure):
 		l.notices.endless.Warn("redlock: waiting for a lock whose key has no TTL: if the key is another program's data, use "+
-			"another lock name; if its holder is dead, delete the key on every node", "name", c.name)
+			"another lock name; if its holder is dead, delete the key on every node", "name", strings.Clone(c.name))
 	case failure.Cause() == quorum.Busy:
 		l.notices.busy.Warn("redlock: cannot acquire locks, retrying: this process is too busy to reach the nodes in time; "+
 			"make fewer concurrent calls, or give it more CPU time", "waiting", l.queues.Waiting())

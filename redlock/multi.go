@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/quorumlock/quorumlock/clock"
@@ -136,6 +137,7 @@ func (c *collector) collect(ctx context.Context, get func(ctx context.Context, i
 		if all == nil { // collect has failed, or a hook has panicked
 			c.releaseFrom(ctx, 0)
 		}
+		clear(c.names) // they are the caller's, and a wait queue may still refer to c
 	}()
 	// tryAtOnce cannot tell a holder from the keys that its own failed attempts leave behind in an outage.
 	if !c.waitsThroughOutages() && !c.isContended(ctx) {
@@ -179,7 +181,7 @@ func (c *collector) missing() int {
 // waits for other locks.
 func (c *collector) isContended(ctx context.Context) bool {
 	own := func(name string) bool {
-		key := c.locker.keyOf(name)
+		key := c.locker.borrowKey(name)
 		return mayWaitForItself(ctx, key, key)
 	}
 	return c.locker.contended.containsAny(c.names, c.locker.clock.Now()) && !slices.ContainsFunc(c.names, own)
@@ -243,7 +245,7 @@ func (c *collector) getWhileHolding(
 // wait blocks until it has acquired the lock of names[i].
 func (c *collector) wait(ctx context.Context, i int) (*Lease, error) {
 	rest := acquireOption(func(cfg *leaseConfig) { cfg.kind = &withLaterNames{c.cfg.kind, c, i} })
-	return c.locker.Acquire(ctx, c.names[i], append(slices.Clip(c.options()), rest)...)
+	return c.locker.Acquire(ctx, strings.Clone(c.names[i]), append(slices.Clip(c.options()), rest)...)
 }
 
 // withLaterNames wraps the kind of a call that waits for the lock of collector.names[first]. When the nodes notify the call of

@@ -3,6 +3,7 @@ package redlock
 import (
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -38,7 +39,7 @@ func (d *contendedNames) add(name string, now clock.Instant) {
 		maps.DeleteFunc(d.until, func(_ string, until clock.Instant) bool { return !now.Before(until) })
 		d.sweepAt = 2 * len(d.until)
 	}
-	d.until[name] = now.Add(contendedFor)
+	d.until[strings.Clone(name)] = now.Add(contendedFor)
 }
 
 // containsAny reports whether any of the names is contended.

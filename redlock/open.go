@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -32,7 +33,7 @@ func Open(ctx context.Context, urls []string, opts ...Option) (*Locker, error) {
 	endpoints := make([]*redisnode.Endpoint, len(urls))
 	errs := make([]error, len(urls))
 	for i, url := range urls {
-		if endpoints[i], errs[i] = redisnode.ParseEndpoint(url); errs[i] != nil {
+		if endpoints[i], errs[i] = redisnode.ParseEndpoint(strings.Clone(url)); errs[i] != nil {
 			errs[i] = fmt.Errorf("node %d of %d: %w", i+1, len(urls), errs[i])
 		}
 	}
@@ -112,7 +113,7 @@ const NoReplicas = -1
 func NewWithClients(clients []Client, opts ...Option) (*Locker, error) {
 	sentinels := 0
 	return newFrom(clients, func(c Client, clk clock.Clock) (*redisnode.Node, error) {
-		group := redisnode.Group{Replicas: c.Replicas, Tag: c.Tag}
+		group := redisnode.Group{Replicas: c.Replicas, Tag: strings.Clone(c.Tag)}
 		if c.Replicas == NoReplicas {
 			group.Replicas = 0
 		}

@@ -246,6 +246,7 @@ func WithMinHold(d time.Duration) LeaseOption {
 // read the nodes can read the label. It has at most [MaxHolderBytes] bytes and no control characters. Default: host name
 // and process ID. [Locker.Recover] finds a lock by its label.
 func WithHolder(label string) LeaseOption {
+	label = strings.Clone(label)
 	return leaseOption(func(c *leaseConfig) { c.holder, c.labelled = label, true })
 }
 
@@ -354,6 +355,7 @@ func WithEvenNodes() Option {
 // WithNamespace prefixes the keys of all locks of this Locker with "namespace:". Without a prefix, the key on the nodes is
 // the lock name, byte for byte, as in other Redlock clients. Default: no prefix.
 func WithNamespace(namespace string) Option {
+	namespace = strings.Clone(namespace)
 	return lockerOption(func(c *config) { c.namespace = namespace })
 }
 

@@ -86,7 +86,7 @@ func (semaphore) validate(l *Locker, name string, s kindSettings) (errs []error)
 	if of, slot := splitPermitName(name); slot > 0 {
 		errs = append(errs, fmt.Errorf("name %q is the name of a single permit: use the name of the semaphore, %q", name, of))
 	}
-	if last := l.keyOf(PermitName(name, min(s.permits, MaxPermits)-1)); len(last) > MaxNameBytes {
+	if last := l.borrowKey(PermitName(name, min(s.permits, MaxPermits)-1)); len(last) > MaxNameBytes {
 		errs = append(errs, fmt.Errorf("name %.32q... is too long for %d permits: the last permit's name of %d bytes is over %d",
 			name, s.permits, len(last), MaxNameBytes))
 	}
@@ -95,7 +95,8 @@ func (semaphore) validate(l *Locker, name string, s kindSettings) (errs []error)
 
 // prepare puts c in the queue that all calls for the name's permits share.
 func (semaphore) prepare(l *Locker, c *call) {
-	p := l.permits.Of(c.name, c.cfg.permits, func() permits.Config { return l.describePermits(c.name, c.cfg.permits) })
+	name := l.nameOf(c.lock) // unlike c.name, it may be kept
+	p := l.permits.Of(name, c.cfg.permits, func() permits.Config { return l.describePermits(name, c.cfg.permits) })
 	c.Key, c.Policy, c.permits = p.Queue, waiting.AnyOf, p
 }
 

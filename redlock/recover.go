@@ -190,7 +190,7 @@ func (l *Locker) notOwn(ctx context.Context, cfg *leaseConfig, s search) error {
 		}
 	}
 	if status.Held {
-		return &HeldError{Name: name, Holder: status.Holder, Shared: status.Shared}
+		return &HeldError{Name: status.Name, Holder: status.Holder, Shared: status.Shared}
 	}
 	return fmt.Errorf("%w: %q is not held under this label", ErrLost, name)
 }

@@ -20,14 +20,14 @@ func (l *Locker) recordFailure(c *call, err error) {
 	}
 	l.counters.recordFailure(failure.Cause())
 	if hook := l.hooks.Held; hook != nil && failure.Cause() == quorum.Held {
-		event := HeldEvent{Name: c.name, Holder: holderOf(failure.Holder), Attempt: c.attempts}
+		event := HeldEvent{Name: strings.Clone(c.name), Holder: holderOf(failure.Holder), Attempt: c.attempts}
 		if failure.RetryAfter != quorum.NoExpiry {
 			event.RetryAfter = failure.RetryAfter
 		}
 		hook(event)
 	}
 	if hook := l.hooks.Split; hook != nil && failure.Cause() == quorum.Split {
-		hook(SplitEvent{Name: c.name, Attempt: c.attempts})
+		hook(SplitEvent{Name: strings.Clone(c.name), Attempt: c.attempts})
 	}
 }
 
@@ -126,7 +126,7 @@ func (l *Locker) gaveUp(c *call, err error) error {
 	if c.lastErr == nil {
 		return fmt.Errorf("redlock: gave up on %q after %v: %w", c.name, waited, err)
 	}
-	name, attempts, last := c.name, c.attempts, c.lastErr
+	name, attempts, last := strings.Clone(c.name), c.attempts, c.lastErr
 	return &lazyError{func() string {
 		return fmt.Sprintf("redlock: gave up on %q after %v: %v; last attempt (of %d): %s",
 			name, waited, err, attempts, strings.TrimPrefix(last.Error(), "redlock: "))

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/quorumlock/quorumlock/internal/plurality"
@@ -114,7 +115,7 @@ func nodeStatus(reply quorum.NodeAnswer) NodeStatus {
 
 // statusOf returns the status that the replies show. The lock is held if one lock value is on a majority of the nodes.
 func (l *Locker) statusOf(name string, replies []quorum.NodeAnswer) Status {
-	status := Status{Name: name}
+	status := Status{Name: strings.Clone(name)}
 	for _, reply := range replies {
 		status.Nodes = append(status.Nodes, nodeStatus(reply))
 	}

@@ -3,6 +3,7 @@ package atomic
 import (
 	"context"
 	_ "embed" // the script
+	"strings"
 	"time"
 
 	"github.com/quorumlock/quorumlock/redlock/internal/layer"
@@ -52,7 +53,7 @@ func (r reply) hit(key string, limit int64) (Window, error) {
 	if count > limit {
 		// Redis keeps a key until the end of its last millisecond.
 		after := milliseconds(left) + time.Millisecond
-		return Window{}, &LimitError{Key: key, Limit: limit, Count: count, RetryAfter: after}
+		return Window{}, &LimitError{Key: strings.Clone(key), Limit: limit, Count: count, RetryAfter: after}
 	}
 	return Window{Count: count, Remaining: limit - count, Reset: milliseconds(left)}, nil
 }

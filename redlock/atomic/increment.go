@@ -3,6 +3,7 @@ package atomic
 import (
 	"context"
 	_ "embed" // the script
+	"strings"
 
 	"github.com/quorumlock/quorumlock/redlock/internal/layer"
 )
@@ -30,7 +31,7 @@ func (r reply) incremented(key string, maximum int64) (int64, error) {
 	case r.is(codeYes, 1) && r.numbers[0] <= maximum:
 		return r.numbers[0], nil
 	case r.is(codeNo, 1) && r.numbers[0] >= maximum:
-		return 0, &LimitError{Key: key, Limit: maximum, Count: r.numbers[0]}
+		return 0, &LimitError{Key: strings.Clone(key), Limit: maximum, Count: r.numbers[0]}
 	}
 	return 0, r.unexpected()
 }

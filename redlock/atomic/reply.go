@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"strings"
 	"time"
 )
 
@@ -57,7 +58,7 @@ func (s script) parseCorrupt(code int64, details []any, keys []string) error {
 	if !ok || at < 1 || at > int64(len(keys)) {
 		return fmt.Errorf("%w: the index of the key is out of range", errMalformed)
 	}
-	e := &CorruptError{Key: keys[at-1], Want: s.wants[at-1]}
+	e := &CorruptError{Key: strings.Clone(keys[at-1]), Want: s.wants[at-1]}
 	if code == codeType {
 		e.Type = found
 	} else {

@@ -5,6 +5,7 @@ import (
 	_ "embed" // the script
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/quorumlock/quorumlock/redlock/internal/layer"
 	"github.com/quorumlock/quorumlock/redlock/internal/redisscript"
@@ -102,11 +103,11 @@ func (r reply) reserved(o Order) (Reservation, error) {
 	case r.is(codeYes, 1) && r.numbers[0] >= 0:
 		return Reservation{Left: r.numbers[0]}, nil
 	case r.is(codeNo, 1) && r.numbers[0] < o.Quantity:
-		return Reservation{}, &ShortError{Stock: o.Stock, Quantity: o.Quantity, Left: r.numbers[0]}
+		return Reservation{}, &ShortError{Stock: strings.Clone(o.Stock), Quantity: o.Quantity, Left: r.numbers[0]}
 	case r.is(codeMissing, 0):
-		return Reservation{}, &ShortError{Stock: o.Stock, Quantity: o.Quantity, Missing: true}
+		return Reservation{}, &ShortError{Stock: strings.Clone(o.Stock), Quantity: o.Quantity, Missing: true}
 	case r.is(codeRepeated, 2) && r.numbers[1] != o.Quantity:
-		return Reservation{}, &ConflictError{ID: o.ID, Reserved: r.numbers[1], Quantity: o.Quantity}
+		return Reservation{}, &ConflictError{ID: strings.Clone(o.ID), Reserved: r.numbers[1], Quantity: o.Quantity}
 	case r.is(codeRepeated, 2):
 		return Reservation{Left: r.numbers[0], Already: true}, nil
 	}

@@ -49,7 +49,7 @@ func (d Dialect) identifier(name string) (string, error) {
 	case d == Oracle && strings.HasPrefix(name, "_"):
 		return "", errors.New("in Oracle a name begins with a letter")
 	}
-	return name, nil
+	return strings.Clone(name), nil
 }
 
 // maxPostgreSQLName is the length in bytes to which PostgreSQL silently cuts a name.

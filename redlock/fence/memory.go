@@ -2,6 +2,7 @@ package fence
 
 import (
 	"context"
+	"strings"
 	"sync"
 )
 
@@ -87,7 +88,7 @@ func (m *Memory) enter(resource string) *resourceState {
 	state := m.resources[resource]
 	if state == nil {
 		state = &resourceState{busy: make(chan struct{}, 1)}
-		m.resources[resource] = state
+		m.resources[strings.Clone(resource)] = state
 	}
 	state.users++
 	return state

@@ -56,7 +56,7 @@ func FromRedis(resource string, token uint64, err error) error {
 		if parseErr != nil {
 			return errors.Join(err, parseErr)
 		}
-		return &StaleError{Resource: resource, Token: token, Newest: newest}
+		return &StaleError{Resource: strings.Clone(resource), Token: token, Newest: newest}
 	}
 	if text, ok := replyAfter(err, "BADTOKEN "); ok {
 		return fmt.Errorf("%w: %q with %d: %s", ErrBadToken, resource, token, text)

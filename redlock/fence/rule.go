@@ -3,6 +3,7 @@ package fence
 import (
 	"errors"
 	"fmt"
+	"strings"
 )
 
 // ErrStale means that the resource has admitted a newer token: you no longer hold the lock. Stop, and discard what you
@@ -39,7 +40,7 @@ func Check(resource string, token, newest uint64) error {
 		return err
 	}
 	if token < newest {
-		return &StaleError{Resource: resource, Token: token, Newest: newest}
+		return &StaleError{Resource: strings.Clone(resource), Token: token, Newest: newest}
 	}
 	return nil
 }

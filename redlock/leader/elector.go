@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 	"time"
 
@@ -72,7 +73,7 @@ func New(locker *redlock.Locker, role string, opts ...Option) (*Elector, error) 
 	}
 	return &Elector{
 		locker:  locker,
-		role:    role,
+		role:    strings.Clone(role),
 		cfg:     cfg,
 		closing: make(chan struct{}),
 		changed: make(chan struct{}),

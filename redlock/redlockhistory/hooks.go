@@ -42,7 +42,7 @@ func Hooks(w io.Writer, client string, own redlock.Hooks) redlock.Hooks {
 	if own.Lost == nil {
 		own.Lost = redlock.LogHooks(slog.Default()).Lost
 	}
-	j := &journal{out: w, client: client, process: strings.ToLower(rand.Text()[:8])}
+	j := &journal{out: w, client: strings.Clone(client), process: strings.ToLower(rand.Text()[:8])}
 	hooks := own
 	hooks.Acquired = func(e redlock.AcquiredEvent) {
 		j.write(e.LeaseID, line{Time: e.Time, Event: "granted", Lock: e.Name, Namespace: e.Namespace, Token: e.Token, TTL: e.Validity.Seconds(), Shared: e.Shared})

@@ -123,7 +123,7 @@ func (c *Cache[V]) tasks(ctx context.Context, keys []string, opts []CallOption, 
 	for _, key := range keys {
 		if !seen[key] {
 			seen[key] = true
-			tasks = append(tasks, task[V]{key: key, names: namesOf(c.cfg.prefix, key), settings: s})
+			tasks = append(tasks, c.taskFor(key, s, nil))
 			errs = append(errs, checkKey(key))
 		}
 	}

@@ -360,6 +360,7 @@ func WithLocal(maxEntries int, maxAge time.Duration) Option {
 // WithPrefix sets the prefix of all key and lock names: at most [MaxPrefixBytes], without braces. Caches with different
 // types of values need different prefixes. Default [DefaultPrefix].
 func WithPrefix(prefix string) Option {
+	prefix = strings.Clone(prefix)
 	return cacheOption(func(c *config) { c.prefix = prefix })
 }
 

@@ -30,11 +30,11 @@ func (c *Cache[V]) Put(ctx context.Context, key string, v V, ttl time.Duration) 
 	if s.expired() {
 		return c.invalidate(ctx, t)
 	}
-	w, err := c.encode(key, v, s)
+	w, err := c.encode(t.key, v, s)
 	if err != nil {
 		return encodingError(key, err)
 	}
-	stored, err := c.store(ctx, key, t.names, "", w)
+	stored, err := c.store(ctx, t.key, t.names, "", w)
 	c.markChanged(key)
 	return w.result(key, stored, err)
 }
@@ -54,18 +54,18 @@ func (c *Cache[V]) PutFor(ctx context.Context, key string, v V, ttl time.Duratio
 	if err != nil {
 		return err
 	}
-	w, err := c.encode(key, v, t.settings.withTTL(cmp.Or(ttl, t.settings.fresh)))
+	w, err := c.encode(t.key, v, t.settings.withTTL(cmp.Or(ttl, t.settings.fresh)))
 	if err != nil {
 		return encodingError(key, err)
 	}
 	stored := false
 	claim, err := c.data.claimID(ctx, t.names)
 	if strings.HasPrefix(claim, strconv.FormatUint(token, 10)+"-") {
-		stored, err = c.store(ctx, key, t.names, claim, w)
+		stored, err = c.store(ctx, t.key, t.names, claim, w)
 	}
 	c.markChanged(key)
 	if err == nil && !stored {
-		layer.CallHook(c.cfg.hooks.Fenced, FencedEvent{Key: key, Token: token})
+		layer.CallHook(c.cfg.hooks.Fenced, FencedEvent{Key: t.key, Token: token})
 	}
 	return w.result(key, stored, err)
 }

@@ -2,6 +2,7 @@ package taskqueue
 
 import (
 	"context"
+	"strings"
 	"sync/atomic"
 
 	"github.com/redis/go-redis/v9"
@@ -82,6 +83,7 @@ type Consumer[T any] struct {
 // NewConsumer returns a Consumer of a queue. It does no I/O. If settings are invalid, it returns a [*ConfigError] that
 // lists all of them.
 func NewConsumer[T any](client redis.UniversalClient, queue string, handler Handler[T], opts ...ConsumerOption) (*Consumer[T], error) {
+	queue = strings.Clone(queue)
 	cfg := configOf(opts, ConsumerOption.applyConsumer)
 	if !cfg.hasName {
 		cfg.name = uniqueName()

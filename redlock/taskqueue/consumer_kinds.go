@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/quorumlock/quorumlock/redlock/internal/layer"
 	"github.com/quorumlock/quorumlock/redlock/internal/notice"
@@ -22,12 +23,14 @@ import (
 // Default: a Producer writes no kind, and a Consumer passes every task to its handler. Consumers of earlier versions ignore
 // kinds, so update all consumers before the first producer sets a kind.
 func WithKind(name string) CodecOption {
+	name = strings.Clone(name)
 	return option(func(c *config) { c.kind = &name })
 }
 
 // HandleKind adds a handler for tasks of another kind; see [WithKind]. Its payloads are JSON, unless there is a [WithCodec]
 // for U. Default: the Consumer has only the handler passed to NewConsumer.
 func HandleKind[U any](kind string, handler Handler[U]) ConsumerOption {
+	kind = strings.Clone(kind)
 	return option(func(c *config) {
 		c.handlers = append(c.handlers, kindHandler{kind, func(c config, queue string) (handleFunc, error) {
 			return decodingHandler(c, queue, handler)

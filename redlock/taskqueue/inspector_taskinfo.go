@@ -145,6 +145,7 @@ func (i *Inspector) Running(ctx context.Context, group string, count int64) ([]T
 	if err := configError(layer.CheckContext(ctx), checkKey("group", group), checkCount("count", count)); err != nil {
 		return nil, err
 	}
+	group = strings.Clone(group) // the results have it
 	pending, err := i.client.XPendingExt(ctx, &redis.XPendingExtArgs{
 		Stream: i.names.tasks, Group: group, Start: "-", End: "+", Count: count,
 	}).Result()

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 	"time"
 
@@ -118,6 +119,7 @@ type Maintainer struct {
 // NewMaintainer returns a Maintainer of a queue. It does no I/O. If settings are invalid, it returns a [*ConfigError]
 // that lists all of them. The elector may be nil if only [Maintainer.Lead] is used.
 func NewMaintainer(client redis.UniversalClient, queue string, elector *leader.Elector, opts ...MaintainerOption) (*Maintainer, error) {
+	queue = strings.Clone(queue)
 	cfg := configOf(opts, MaintainerOption.applyMaintainer)
 	for i := range cfg.maintainer.crons {
 		cfg.maintainer.crons[i].prepare(cfg, queue)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/quorumlock/quorumlock/redlock/internal/notice"
@@ -40,6 +41,7 @@ type cronTask struct {
 // Each task has two headers: cron, the name, and tick, the time in RFC 3339 format. Ticks follow the server's clock.
 // Default: no schedules.
 func WithCron[T any](name string, schedule Schedule, task func(tick time.Time) T) MaintainerOption {
+	name = strings.Clone(name)
 	return option(func(c *config) {
 		c.maintainer.crons = append(c.maintainer.crons, cronTask{name: name, schedule: schedule, bind: func(cfg config) (func(time.Time) (string, error), error) {
 			codec := withWarnings(codecOf[T](cfg.codecs), "schedule", name)
@@ -57,6 +59,7 @@ func WithCron[T any](name string, schedule Schedule, task func(tick time.Time) T
 // WithCronKind sets the kind of the tasks that one schedule adds. Default: the kind from [WithKind], which applies to all
 // schedules.
 func WithCronKind(schedule, kind string) MaintainerOption {
+	schedule, kind = strings.Clone(schedule), strings.Clone(kind)
 	return option(func(c *config) { c.cronKinds[schedule] = kind })
 }
 

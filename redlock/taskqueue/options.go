@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"strings"
 	"time"
 )
 
@@ -191,6 +192,7 @@ func (o option) applyAdmin(c *config)      { o(c) }
 // TRYAGAIN until the move is complete. Consumers keep their tasks and try again; other calls return the error after half a
 // second.
 func WithPrefix(prefix string) QueueOption {
+	prefix = strings.Clone(prefix)
 	return option(func(c *config) { c.prefix = prefix })
 }
 
@@ -213,6 +215,7 @@ func WithCodec[T any](codec Codec[T]) CodecOption {
 // the tasks that it had released, run only in groups that were created after the task was first retried or released, and
 // that have not skipped the entry yet. So destroy a group only when it has no tasks left.
 func WithGroup(group string) ConsumerOption {
+	group = strings.Clone(group)
 	return option(func(c *config) { c.group = group })
 }
 
@@ -220,6 +223,7 @@ func WithGroup(group string) ConsumerOption {
 // resumes its tasks at once. If two live processes have the same name, both may run the same tasks; they report the conflict
 // to [Hooks.Error], or log it. Default: host name, process ID and a random suffix.
 func WithName(name string) ConsumerOption {
+	name = strings.Clone(name)
 	return option(func(c *config) { c.name, c.hasName = name, true })
 }
 

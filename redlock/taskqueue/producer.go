@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -33,7 +34,7 @@ type Producer[T any] struct {
 // that lists all of them.
 func NewProducer[T any](client redis.UniversalClient, queue string, opts ...ProducerOption) (*Producer[T], error) {
 	cfg := configOf(opts, ProducerOption.applyProducer)
-	codec := withWarnings(codecOf[T](cfg.codecs), "queue", queue)
+	codec := withWarnings(codecOf[T](cfg.codecs), "queue", strings.Clone(queue))
 	err := configError(redisscript.CheckClient(client), checkQueueName(queue), checkPrefix(cfg.prefix), cfg.codecs.validate(), checkKind(cfg.taskKind()))
 	if err != nil {
 		return nil, err

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/quorumlock/quorumlock/redlock/internal/layer"
@@ -34,6 +35,11 @@ func (a Attempt) validate() error {
 type member struct{ stream, group, consumer string }
 
 func (a Attempt) member() member { return member{a.Stream, a.Group, a.Consumer} }
+
+// clone returns a member whose attempts may outlive the arguments of a call.
+func (m member) clone() member {
+	return member{strings.Clone(m.stream), strings.Clone(m.group), strings.Clone(m.consumer)}
+}
 
 func (m member) attempt(id string, deliveries int64) Attempt {
 	return Attempt{Stream: m.stream, Group: m.group, Consumer: m.consumer, ID: id, Deliveries: deliveries}

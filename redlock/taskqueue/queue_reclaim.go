@@ -108,7 +108,7 @@ func (c reclaimCall) run(ctx context.Context, client redis.UniversalClient) (rec
 	if err != nil {
 		return reclaimReply{}, err
 	}
-	return parseReclaimReply(raw, member{c.Stream, c.Group, c.Consumer})
+	return parseReclaimReply(raw, member{c.Stream, c.Group, c.Consumer}.clone())
 }
 
 func (c reclaimCall) call() redisscript.Call {

@@ -74,6 +74,14 @@ func (t *Tier[T]) Get(key string, grace time.Duration) (value *T, ttl time.Durat
 	return &k.value, k.expires.Sub(now), trust
 }
 
+// Intern returns a string that equals key and shares no memory with it. For a key that the Tier has, it allocates nothing.
+func (t *Tier[T]) Intern(key string) string {
+	if s := t.find(key); s != nil {
+		return s.key
+	}
+	return strings.Clone(key)
+}
+
 // BeginRead returns the ticket for a read that has not been sent yet.
 func (t *Tier[T]) BeginRead(key string) Ticket[T] { return t.begin(key, 0) }
 
