@@ -57,6 +57,19 @@
 // They assume that the nodes are independent and evict no keys, that all clients reach the same servers through the
 // same list of nodes, and that clocks stay within [WithDrift].
 //
+// # Arguments and callbacks
+//
+// These rules hold for this package and for all packages below it.
+//
+//   - A string or slice that outlives a call is a copy. So you may reuse its memory once the call has returned, as Fiber does with
+//     the strings of a request. Contexts are not copied: leases and loads keep using their values.
+//   - If your code panics or calls runtime.Goexit in your own goroutine, as the function of [Locker.Do] can, the library releases what
+//     the call holds, and the panic continues.
+//   - On a goroutine of the library, a panic or a Goexit fails that one call of the loader, handler, codec, hook or health check,
+//     and is logged with its stack. So does an error whose methods panic, such as a nil pointer returned as an error. Nothing stays
+//     locked, claimed or stopped. A logger that panics loses that one line.
+//   - The hooks and options of a go-redis client that you pass to a cache or a queue are run by go-redis, without this protection.
+//
 // # Replicas and failover
 //
 // A primary with replicas, behind a managed endpoint, Sentinel or Cluster, counts as one node. Declare the number of

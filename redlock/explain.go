@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/internal/advice"
+	"github.com/quorumlock/quorumlock/internal/usercode"
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/redisnode"
 	"github.com/quorumlock/quorumlock/redlock/internal/notice"
@@ -196,7 +197,7 @@ func (l *Locker) logWarnings(nodes []quorum.Node) {
 	for _, node := range nodes {
 		if n, is := node.(*redisnode.Node); is {
 			n.OnWarning(func(warning string) {
-				warn := func() { slog.Warn("redlock: "+warning, "node", n.Name()) }
+				warn := func() { usercode.Logger(nil).Warn("redlock: "+warning, "node", n.Name()) }
 				if warning == advice.NoCredentials { // the nodes of a Cluster's tags would all repeat it
 					l.notices.noCredentials.Do(warn)
 				} else {
@@ -205,7 +206,7 @@ func (l *Locker) logWarnings(nodes []quorum.Node) {
 			})
 			n.OnRaisedMaxTTL(l.warnOfRaisedMaxTTL)
 			n.OnNewInstallation(func(from, to string) {
-				slog.Error("redlock: the node's addresses now lead to another Redis installation: unless you have rebuilt it, "+
+				usercode.Logger(nil).Error("redlock: the node's addresses now lead to another Redis installation: unless you have rebuilt it, "+
 					"correct them at once, because a lock can have a holder in each installation", "node", n.Name(), "from", from, "to", to)
 			})
 		}
@@ -229,10 +230,10 @@ func (l *Locker) warnOfRaisedMaxTTL(from time.Duration) {
 }
 
 func warnOfUnguardedNode(err *NodeError) {
-	slog.Warn("redlock: a node cannot grant locks, so the quorum tolerates one failure fewer", "node", err.Node, "err", err.Err)
+	usercode.Logger(nil).Warn("redlock: a node cannot grant locks, so the quorum tolerates one failure fewer", "node", err.Node, "err", err.Err)
 }
 
 func warnOfSharedServer(node, other string) {
-	slog.Warn("redlock: two tags are on the same shard of the Cluster, so one failover pauses both of their votes: "+
+	usercode.Logger(nil).Warn("redlock: two tags are on the same shard of the Cluster, so one failover pauses both of their votes: "+
 		"choose tags on different shards, which `redlock doctor` shows", "node", node, "other", other)
 }

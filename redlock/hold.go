@@ -109,6 +109,7 @@ func (l *Lease) startHold(ctx context.Context, now moment) *Lease {
 	}
 	cfg := *l.cfg
 	cfg.renew, cfg.renewsHold, cfg.maxHold, cfg.parent = true, false, 0, nil
+	cfg.backgroundHooks = true
 	c := &call{cfg: &cfg, Call: waiting.Call{Key: l.queue}}
 	next, err := locker.startLease(ctx, c, l.claim, origin{how: byHold, previous: l})
 	if err != nil {

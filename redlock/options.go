@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/quorum"
+	"github.com/quorumlock/quorumlock/redlock/internal/callbacks"
 )
 
 const (
@@ -83,6 +84,8 @@ type leaseConfig struct {
 	token, probes    bool
 	// stillHeld and anySlot are true if WithStillHeld and WithAnySlot were given.
 	stillHeld, anySlot bool
+	// backgroundHooks is true if the lease is acquired or released on a goroutine of the library; see callHook.
+	backgroundHooks bool
 	kindSettings
 	// kind is the kind of lock that kindSettings ask for. kindErr is not nil if they ask for several.
 	kind    kind
@@ -153,7 +156,9 @@ func (c config) validate(n int) error {
 // with returns a copy of the settings with opts applied.
 func (c leaseConfig) with(opts []AcquireOption) leaseConfig {
 	for _, opt := range opts {
-		if opt != nil {
+		if _, is := opt.(callbacks.InBackground); is {
+			c.backgroundHooks = true
+		} else if opt != nil {
 			opt.applyAcquire(&c)
 		}
 	}

@@ -96,15 +96,16 @@ func (semaphore) validate(l *Locker, name string, s kindSettings) (errs []error)
 // prepare puts c in the queue that all calls for the name's permits share.
 func (semaphore) prepare(l *Locker, c *call) {
 	name := l.nameOf(c.lock) // unlike c.name, it may be kept
-	p := l.permits.Of(name, c.cfg.permits, func() permits.Config { return l.describePermits(name, c.cfg.permits) })
+	p := l.permits.Of(name, c.cfg.permits, func() permits.Config { return l.describePermits(name, c.cfg) })
 	c.Key, c.Policy, c.permits = p.Queue, waiting.AnyOf, p
 }
 
 // maxExtraSlots is the maximum number of slots from n upward that a scan also reads, to detect clients that use a greater n.
 const maxExtraSlots = 16
 
-// describePermits returns the configuration for n permits of name.
-func (l *Locker) describePermits(name string, n int) permits.Config {
+// describePermits returns the configuration for the permits of name. first has the settings of the first call that wants one.
+func (l *Locker) describePermits(name string, first *leaseConfig) permits.Config {
+	n, hookSettings := first.permits, &leaseConfig{backgroundHooks: first.backgroundHooks}
 	cfg := permits.Config{
 		Clock: l.clock, Engine: l.engine, Queues: l.queues, N: n, Seed: l.id + name,
 		Queue: reservedPrefix + "permits:" + strconv.Itoa(n) + ":" + l.keyOf(name), // the prefix prevents a clash with a lock's key
@@ -118,7 +119,7 @@ func (l *Locker) describePermits(name string, n int) permits.Config {
 	var differs notice.Notice
 	cfg.Differs = func(slot int, value string) {
 		if hook := l.hooks.PermitsDiffer; hook != nil {
-			hook(PermitsEvent{Name: name, Permits: n, Slot: slot, Holder: holderOf(value)})
+			callHook(l, hookSettings, hook, PermitsEvent{Name: name, Permits: n, Slot: slot, Holder: holderOf(value)})
 			return
 		}
 		differs.Warn("redlock: clients use different numbers of permits, so a semaphore has more holders than this client "+

@@ -24,10 +24,10 @@ func (l *Locker) recordFailure(c *call, err error) {
 		if failure.RetryAfter != quorum.NoExpiry {
 			event.RetryAfter = failure.RetryAfter
 		}
-		hook(event)
+		callHook(l, c.cfg, hook, event)
 	}
 	if hook := l.hooks.Split; hook != nil && failure.Cause() == quorum.Split {
-		hook(SplitEvent{Name: strings.Clone(c.name), Attempt: c.attempts})
+		callHook(l, c.cfg, hook, SplitEvent{Name: strings.Clone(c.name), Attempt: c.attempts})
 	}
 }
 

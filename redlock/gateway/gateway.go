@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/internal/usercode"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/gateway/internal/locks"
 	"github.com/quorumlock/quorumlock/redlock/internal/callbacks"
@@ -95,6 +96,7 @@ func New(locker *redlock.Locker, data redis.UniversalClient, opts ...Option) (*G
 	if err := errors.Join(cfg.validate(), configError(missing)); err != nil {
 		return nil, err
 	}
+	cfg.log = usercode.Logger(cfg.log)
 	cache, err := stampede.New[[]byte](data, locker, stampede.WithCodec(stampede.Raw[[]byte]()), stampede.WithJitter(0),
 		stampede.WithPrefix(cachePrefix), stampede.WithLogger(cfg.log))
 	if err != nil {

@@ -27,6 +27,8 @@
 // The assumptions of package redlock apply. In addition, all Electors of a role must use the same Redis servers, and the
 // work must return soon after its context is canceled.
 //
+// "Arguments and callbacks" in package [redlock] says what happens if the work or the health check panics.
+//
 // # Limits
 //
 //   - A paused leader (garbage collection, SIGSTOP, VM migration) may act once more when it resumes, although another

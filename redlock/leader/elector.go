@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quorumlock/quorumlock/internal/usercode"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/internal/layer"
 	"github.com/quorumlock/quorumlock/redlock/internal/notice"
@@ -128,7 +129,10 @@ func (e *Elector) Run(ctx context.Context, lead func(ctx context.Context, term T
 		return err
 	}
 	defer end()
-	c := campaign{elector: e, lead: lead, backoff: e.cfg.backoff}
+	vetted := func(ctx context.Context, term Term) error {
+		return usercode.Func{Name: "leader: the error of a leader function"}.Vet(lead(ctx, term))
+	}
+	c := campaign{elector: e, lead: vetted, backoff: e.cfg.backoff}
 	for {
 		if err := c.runTerm(ctx); err != nil {
 			return err

@@ -7,16 +7,24 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/internal/usercode"
 )
 
-// checkHealth calls the health check once, if one is configured. A returned error wraps [ErrUnhealthy].
+var healthCheck = usercode.Func{Name: "leader: a health check"}
+
+// checkHealth calls the health check once in the goroutine of Run, if one is configured. A returned error wraps [ErrUnhealthy].
 func (e *Elector) checkHealth(ctx context.Context) error {
+	return e.checkWith(ctx, func(ctx context.Context) error { return healthCheck.Vet(e.cfg.check(ctx)) })
+}
+
+// checkWith is checkHealth with a function that calls the health check.
+func (e *Elector) checkWith(ctx context.Context, check func(context.Context) error) error {
 	if !e.cfg.hasCheck {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, e.cfg.checkEvery)
 	defer cancel()
-	err := e.cfg.check(ctx)
+	err := check(ctx)
 	if err == nil {
 		err = ctx.Err() // a check that exceeds its timeout counts as failed
 	}
@@ -46,7 +54,9 @@ func (e *Elector) watchHealth(ctx context.Context, t *activeTerm) {
 		overdue := time.AfterFunc(e.cfg.checkEvery, func() {
 			t.cancel(fmt.Errorf("%w: it did not return within %v", ErrUnhealthy, e.cfg.checkEvery))
 		})
-		err := e.checkHealth(ctx)
+		err := e.checkWith(ctx, func(ctx context.Context) error {
+			return healthCheck.Call(func() error { return e.cfg.check(ctx) })
+		})
 		overdue.Stop()
 		if ctx.Err() != nil {
 			return

@@ -88,7 +88,7 @@ func (c *Cache[V]) orStale(t task[V], f foundValue[V], out outcome[V]) outcome[V
 	if out.err == nil || out.absent || !t.fallsBackTo(f) || errors.Is(out.err, ErrClosed) {
 		return out
 	}
-	layer.CallHook(c.cfg.hooks.Stale, StaleEvent{Key: t.key, Age: f.entry.Age, Err: out.err})
+	layer.CallHook(t.by.Stale, StaleEvent{Key: t.key, Age: f.entry.Age, Err: out.err})
 	c.logStaleServed(t.key, out.err)
 	return f.outcome(t.key)
 }

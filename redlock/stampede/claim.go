@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/internal/usercode"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/internal/layer"
 )
@@ -25,6 +26,7 @@ type Claim[V any] struct {
 	key      string
 	names    names
 	settings settings
+	by       caller // how the owner calls hooks and the codec
 	id       string
 	mark     uint64
 	replaces string         // mark of the value that was stored when the claim was granted, or ""
@@ -37,6 +39,8 @@ type Claim[V any] struct {
 	cancel context.CancelCauseFunc
 	// unwatch stops propagating the loss of the lease to ctx. It is nil if the load does not depend on a lease.
 	unwatch func() bool
+	// unbind keeps the end of ctx from stopping the renewal of the lease. It is nil if there is no lease.
+	unbind func() bool
 	// renewing is true while a renewal is in flight. It is guarded by renewer.mu.
 	renewing bool
 	renewals sync.WaitGroup
@@ -58,6 +62,7 @@ func (c *Cache[V]) newClaim(ctx context.Context, t task[V], lease *redlock.Lease
 		key:      t.key,
 		names:    t.names,
 		settings: t.settings,
+		by:       t.by,
 		mark:     newMark(),
 		lease:    lease,
 		batched:  t.batch != nil,
@@ -69,6 +74,9 @@ func (c *Cache[V]) newClaim(ctx context.Context, t task[V], lease *redlock.Lease
 	}
 	cl.id = claimID(cl.Token(), t.settings.lockTTL)
 	cl.ctx, cl.cancel = c.detach(ctx, t.settings.loadTimeout)
+	if lease != nil { // whatever the claim's owner is blocked in, nothing is renewed beyond ctx; see also renewer.due
+		cl.unbind = context.AfterFunc(cl.ctx, lease.StopRenewing)
+	}
 	if lease != nil && (cl.flight == nil || t.settings.unavailable == FailClosed) {
 		cl.unwatch = context.AfterFunc(lease.Context(), func() { cl.cancel(context.Cause(lease.Context())) })
 	}
@@ -115,14 +123,16 @@ func (cl *Claim[V]) Set(ctx context.Context, v V, ttl time.Duration) error {
 	if ctxErr := configError(layer.CheckContext(ctx)); ctxErr != nil {
 		return cl.Fail(ctx, ctxErr) // Fail releases the claim and returns the same error
 	}
+	// Encode before settling, so that the claim is still released at the load timeout if the codec or a hook blocks.
+	defer cl.dropUnlessSettled()
+	w, err := cl.cache.encode(cl.by, cl.key, v, cl.settings.withTTL(cmp.Or(ttl, cl.settings.fresh)))
 	if !cl.settled.CompareAndSwap(false, true) {
 		return fmt.Errorf("%w: the claim of %q was already released", ErrFenced, cl.key)
 	}
 	defer cl.release(ctx)
-	w, err := cl.cache.encode(cl.key, v, cl.settings.withTTL(cmp.Or(ttl, cl.settings.fresh)))
 	if err != nil {
 		_, failed := cl.giveUp(ctx, err, 0)
-		cl.cache.cfg.hooks.reportError(cl.key, "fail", failed)
+		cl.by.reportError(cl.key, "fail", failed)
 		return encodingError(cl.key, err)
 	}
 	stored, err := cl.store(ctx, w)
@@ -137,6 +147,7 @@ func (cl *Claim[V]) Fail(ctx context.Context, err error) error {
 		_ = cl.Fail(context.Background(), err) // release the claim anyway, or the next caller would wait for it
 		return ctxErr
 	}
+	err = publicError(usercode.Func{Name: "stampede: the error for Claim.Fail", Log: cl.cache.cfg.log}.Vet(err))
 	if !cl.settled.CompareAndSwap(false, true) {
 		return nil
 	}
@@ -177,7 +188,7 @@ func (cl *Claim[V]) store(ctx context.Context, w write) (bool, error) {
 	case err != nil:
 		cl.drop(ctx) // otherwise waiters would wait until the claim expires
 	case !stored:
-		layer.CallHook(cl.cache.cfg.hooks.Fenced, FencedEvent{Key: cl.key, Token: cl.Token()})
+		layer.CallHook(cl.by.Fenced, FencedEvent{Key: cl.key, Token: cl.Token()})
 	}
 	return stored, err
 }
@@ -205,7 +216,7 @@ func (cl *Claim[V]) giveUp(ctx context.Context, reason error, holdOff time.Durat
 // drop removes a claim that is no longer valid or no longer needed. Waiters are woken without a result.
 func (cl *Claim[V]) drop(ctx context.Context) {
 	_, err := cl.remove(ctx, 0, message{kind: msgInvalidated})
-	cl.cache.cfg.hooks.reportError(cl.key, "fail", err)
+	cl.cache.backgroundHooks.reportError(cl.key, "fail", err)
 }
 
 // remove removes the claim, announces m, and reports whether the claim was still valid.
@@ -243,6 +254,9 @@ func (cl *Claim[V]) dropLater() {
 
 // end stops the renewals and cancels the claim's context.
 func (cl *Claim[V]) end() {
+	if cl.unbind != nil {
+		cl.unbind()
+	}
 	cl.cancel(errClaimEnded)
 	if cl.unwatch != nil {
 		cl.unwatch()
@@ -268,7 +282,7 @@ func (cl *Claim[V]) releaseLease(ctx context.Context) {
 		cl.unwatch()
 	}
 	if err := cl.lease.Release(context.WithoutCancel(ctx)); err != nil && !errors.Is(err, redlock.ErrLost) {
-		cl.cache.cfg.hooks.reportError(cl.key, "release", err)
+		cl.cache.backgroundHooks.reportError(cl.key, "release", err)
 	}
 	cl.lease = nil
 }
@@ -277,6 +291,11 @@ func (cl *Claim[V]) releaseLease(ctx context.Context) {
 // Fail or Leave.
 func (cl *Claim[V]) dropIfUnused() {
 	<-cl.ctx.Done()
+	cl.dropUnlessSettled()
+}
+
+// dropUnlessSettled removes and releases the claim, unless another call has ended it.
+func (cl *Claim[V]) dropUnlessSettled() {
 	if cl.settled.CompareAndSwap(false, true) {
 		cl.drop(context.Background())
 		cl.release(context.Background())

@@ -45,16 +45,18 @@ func codecProblem(e ErrorEvent) string {
 // logStaleServed logs a warning that a load failed or was too slow while callers got a stale value and therefore no
 // error. It does nothing if the user has set an Error hook.
 func (c *Cache[V]) logStaleServed(key string, err error) {
-	if !c.logsErrors {
+	if !c.logsErrors || err == nil || !c.staleWarnings.Due() {
 		return
 	}
-	if _, failed := errors.AsType[*LoadError](err); failed {
-		c.staleWarnings.Warn("stampede: refreshing a value failed, so callers get the stale value until it expires: "+
-			"fix the loader's error", "key", key, "err", err)
-	} else if errors.Is(err, errDeadlineNear) {
-		c.staleWarnings.Warn("stampede: a load takes longer than its callers can wait, so they get the stale value until it expires: "+
-			"check the source", "key", key)
-	}
+	c.hookCalls.Call(func() {
+		if _, failed := errors.AsType[*LoadError](err); failed {
+			c.staleWarnings.Warn("stampede: refreshing a value failed, so callers get the stale value until it expires: "+
+				"fix the loader's error", "key", key, "err", err)
+		} else if errors.Is(err, errDeadlineNear) {
+			c.staleWarnings.Warn("stampede: a load takes longer than its callers can wait, so they get the stale value until it expires: "+
+				"check the source", "key", key)
+		}
+	})
 }
 
 // consequenceOf describes how a failure of op affects callers. It returns "" if the failure is harmless or is not caused by

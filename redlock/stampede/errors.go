@@ -55,7 +55,8 @@ type cachedError string
 
 func (e cachedError) Error() string { return string(e) }
 
-// A PanicError is a panic of a loader or a codec. It fails only the load in which it happened. It is always a pointer.
+// A PanicError is a panic of a loader or a codec, or of a method of their error. It fails only the load in which it happened. It is
+// always a pointer.
 type PanicError struct {
 	// Value is the argument of panic, or nil if the loader called runtime.Goexit.
 	Value any

@@ -28,7 +28,7 @@ func (c *Cache[V]) findOrClaim(ctx context.Context, t task[V], f foundValue[V]) 
 		cl, out := c.tryClaim(ctx, t, f, first)
 		if !errors.Is(out.err, redlock.ErrHeld) {
 			if cl != nil && w.listener != nil {
-				layer.CallHook(c.cfg.hooks.Takeover, TakeoverEvent{Key: t.key, Token: cl.Token(), Waited: c.cfg.clock.Now().Sub(start)})
+				cl.reportTakeover(c.cfg.clock.Now().Sub(start))
 			}
 			return cl, out
 		}
@@ -40,6 +40,18 @@ func (c *Cache[V]) findOrClaim(ctx context.Context, t task[V], f foundValue[V]) 
 			return nil, out
 		}
 	}
+}
+
+// reportTakeover calls the Takeover hook. If the hook panics, no caller gets the claim, so it is released.
+func (cl *Claim[V]) reportTakeover(waited time.Duration) {
+	returned := false
+	defer func() {
+		if !returned {
+			cl.dropUnlessSettled()
+		}
+	}()
+	layer.CallHook(cl.by.Takeover, TakeoverEvent{Key: cl.key, Token: cl.Token(), Waited: waited})
+	returned = true
 }
 
 // recentFailure returns the error of a recent load while [WithErrorTTL] blocks new loads. Checking here avoids requests to
@@ -68,13 +80,23 @@ func (c *Cache[V]) tryClaim(ctx context.Context, t task[V], f foundValue[V], fir
 		return nil, outcome[V]{err: err}
 	}
 	cl := c.newClaim(ctx, t, lease)
-	out, valid := c.writeClaim(ctx, t, cl, f.mark)
-	if valid {
-		c.renewer.add(cl)
-		return cl, out
+	var (
+		out   outcome[V]
+		valid bool
+	)
+	defer func() { // also if a hook panics in the goroutine of Lock
+		if !valid {
+			c.wg.Go(func() { cl.release(ctx) })
+		}
+	}()
+	if out, valid = c.writeClaim(ctx, t, cl, f.mark); !valid {
+		return nil, out
 	}
-	c.wg.Go(func() { cl.release(ctx) })
-	return nil, out
+	c.renewer.add(cl)
+	if t.flight == nil {
+		c.wg.Go(cl.dropIfUnused)
+	}
+	return cl, out
 }
 
 // maxLockAttempts is how many locks a Cache tries to get at once. Replies from the lock nodes must be processed within the
@@ -152,7 +174,7 @@ func (c *Cache[V]) lockError(ctx context.Context, t task[V], err error) error {
 	case !errors.Is(err, redlock.ErrNoQuorum):
 		return fmt.Errorf("stampede: locking %q: %w", t.key, err)
 	}
-	c.cfg.hooks.reportError(t.key, "lock", err)
+	t.by.reportError(t.key, "lock", err)
 	if t.settings.unavailable == FailClosed {
 		return fmt.Errorf("%w: locking %q: %w", ErrUnavailable, t.key, err)
 	}
@@ -165,9 +187,9 @@ const maxBusyBackoff = 640 * time.Millisecond
 // tryLock tries to get the lock. If this process is too busy to reach the lock nodes in time, tryLock retries with backoff
 // for about a second. Loading without a lease instead would add even more work.
 func (c *Cache[V]) tryLock(ctx context.Context, t task[V]) (*redlock.Lease, error) {
+	opts := layer.OwnLease(ctx, redlock.WithTTL(t.settings.lockTTL), redlock.WithHomeFirst(), redlock.WithoutClockProbes(), layer.BackgroundHooks)
 	for backoff := minPollInterval; ; backoff *= 2 {
-		lease, err := c.locker.TryAcquire(notice.LeaveToCaller(ctx), t.names.lock,
-			layer.OwnLease(ctx, redlock.WithTTL(t.settings.lockTTL), redlock.WithHomeFirst(), redlock.WithoutClockProbes())...)
+		lease, err := c.locker.TryAcquire(notice.LeaveToCaller(ctx), t.names.lock, opts...)
 		if err != nil && t.settings.lockTTL > layer.LongestTTL(c.locker) {
 			return nil, fmt.Errorf("WithLockTTL: %w", err)
 		}

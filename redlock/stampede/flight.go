@@ -67,6 +67,7 @@ func (c *Cache[V]) flightFor(t task[V]) *flight[V] {
 // startFlight starts a flight. The caller holds c.mu and has checked that the Cache is open.
 func (c *Cache[V]) startFlight(ctx context.Context, t task[V], f foundValue[V]) *flight[V] {
 	ctx, cancel := c.detach(ctx, 0) // no timeout for the flight: the load gets its own
+	t = c.inBackground(t)
 	t.flight = &flight[V]{
 		id: flightID{t.key, t.force}, done: make(chan struct{}), cancel: cancel, yielded: make(chan struct{}), unattended: t.background,
 	}

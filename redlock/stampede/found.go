@@ -48,7 +48,7 @@ func (c *Cache[V]) lookUp(ctx context.Context, t task[V]) foundValue[V] {
 	if local == nil || t.force {
 		return c.read(ctx, t)
 	}
-	if f := local.find(t.key, &t.settings); f.local {
+	if f := local.find(t.by, t.key, &t.settings); f.local {
 		return f
 	}
 	ticket := local.beginRead(t.key)
@@ -65,7 +65,7 @@ func (c *Cache[V]) lookUpMany(ctx context.Context, tasks []task[V]) []foundValue
 	)
 	for i := range tasks {
 		t := &tasks[i]
-		if found[i] = local.find(t.key, &t.settings); !found[i].local {
+		if found[i] = local.find(t.by, t.key, &t.settings); !found[i].local {
 			unread, tickets = append(unread, t.names), append(tickets, local.beginRead(t.key))
 		}
 	}
@@ -100,10 +100,10 @@ func (c *Cache[V]) classify(t task[V], r record, err error) foundValue[V] {
 	f, err := decodeFrame(r.blob)
 	if err == nil {
 		out.absent, out.frame = f.absent, f
-		out.entry, err = c.decodeEntry(f, Hit)
+		out.entry, err = c.decodeEntry(t.by, f, Hit)
 	}
 	if err != nil { // the value counts as missing, and the next load replaces it
-		c.cfg.hooks.reportError(t.key, "decode", err)
+		t.by.reportError(t.key, "decode", err)
 		out.undecodable = true
 		return out
 	}
@@ -111,13 +111,13 @@ func (c *Cache[V]) classify(t task[V], r record, err error) foundValue[V] {
 	return out
 }
 
-func (c *Cache[V]) decodeEntry(f frame, from Source) (Entry[V], error) {
+func (c *Cache[V]) decodeEntry(by caller, f frame, from Source) (Entry[V], error) {
 	entry := Entry[V]{Token: tokenOf(f.mark), Source: from}
 	if f.absent {
 		return entry, nil
 	}
 	var err error
-	entry.Value, err = c.codec.Unmarshal(f.payload)
+	entry.Value, err = callCodec(c, by, c.codec.unmarshal, f.payload)
 	return entry, err
 }
 

@@ -6,9 +6,11 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/internal/layer"
 )
 
-// Hooks are callbacks for the events of a Cache. Each may be nil. Hooks run in the goroutine in which the event occurs,
-// possibly concurrently, and delay the call or load that they report. They never delay the renewal of a claim: failed
-// renewals are reported in the background, in order. Hooks must not call the Cache.
+// Hooks are callbacks for the events of a Cache. Each may be nil. Hooks may run concurrently, and must not call the Cache.
+//
+// An event in the goroutine of a call, such as a hit, is reported in that goroutine, and delays the call. A load or a wait, which
+// callers share, reports its events in the background, and waits at most 100 ms for each hook. Failed renewals and subscriptions are
+// reported in the background, in order, and delay nothing. [Cache.Close] waits for all hooks.
 type Hooks struct {
 	// Hit is called when a call gets a fresh value without waiting.
 	Hit func(HitEvent)
@@ -101,4 +103,9 @@ func (h Hooks) reportError(key, op string, err error) {
 	if err != nil {
 		layer.CallHook(h.Error, ErrorEvent{Key: key, Op: op, Err: err})
 	}
+}
+
+// reportLater queues a call of the Error hook, for a goroutine that serves all keys and so must not wait at all.
+func (c *Cache[V]) reportLater(key, op string, err error) {
+	c.queuedErrors.Add(&c.hookCalls, func() { c.cfg.hooks.reportError(key, op, err) })
 }

@@ -2,10 +2,10 @@ package stampede
 
 import (
 	"context"
-	"runtime/debug"
 	"sync/atomic"
 	"time"
 
+	"github.com/quorumlock/quorumlock/internal/usercode"
 	"github.com/quorumlock/quorumlock/redlock/internal/layer"
 )
 
@@ -15,7 +15,8 @@ import (
 //
 // The loader's context inherits the values, but not the cancellation, of the call that began the load. The context is
 // canceled after the load timeout, and when the Cache is closed. It may be canceled when the key is put or invalidated; see
-// [OnFenced]. With [FailClosed] it is also canceled when the lease is lost.
+// [OnFenced]. With [FailClosed] it is also canceled when the lease is lost. The load can outlast that call, so never pass the Cache
+// a context that a web framework reuses, such as a *gin.Context or a *fasthttp.RequestCtx.
 //
 // A loader cannot wait for its own value. If it requests its own key from the Cache with its context, directly or through
 // the loader of another key, it gets a [*ConfigError] at once. After the loader has returned, goroutines that it started
@@ -68,11 +69,6 @@ func (l *Load) settings(s settings) settings {
 	return s.inMilliseconds()
 }
 
-type result[V any] struct {
-	value V
-	err   error
-}
-
 // detach returns the context for a flight or a load. The context has the values of ctx but is not canceled with ctx. It is
 // canceled when the Cache is closed and, unless timeout is 0, after the timeout.
 func (c *Cache[V]) detach(ctx context.Context, timeout time.Duration) (context.Context, context.CancelCauseFunc) {
@@ -97,40 +93,16 @@ func (c *Cache[V]) load(ctx context.Context, t task[V], l *Load) (v V, err error
 	} else {
 		v, err = runLoader(ctx, c, loadScope{keys: []string{l.Key}}, func(ctx context.Context) (V, error) { return t.load(ctx, l) })
 	}
-	layer.CallHook(c.cfg.hooks.Load, LoadEvent{Key: l.Key, Token: l.Token, Took: c.cfg.clock.Now().Sub(began), Err: err})
+	layer.CallHook(t.by.Load, LoadEvent{Key: l.Key, Token: l.Token, Took: c.cfg.clock.Now().Sub(began), Err: err})
 	return v, err
 }
 
-// runLoader calls load in a new goroutine and returns its result. scope says what is being loaded. If ctx
-// is canceled first, runLoader returns the cause and discards the result, so a loader that ignores its context blocks only
-// [Cache.Close]. A panic in the loader becomes a [*PanicError].
+// runLoader calls load as await does. scope says what is being loaded.
 func runLoader[V, R any](ctx context.Context, c *Cache[V], scope loadScope, load func(context.Context) (R, error)) (R, error) {
-	done := make(chan result[R], 1)
 	ended := new(atomic.Bool)
 	loaderCtx := c.withScope(ctx, ended, scope)
-	c.wg.Go(func() {
-		r := result[R]{err: &PanicError{}} // remains the result if the loader calls runtime.Goexit
-		defer func() {
-			if p := recover(); p != nil {
-				r = result[R]{err: newPanicError(p)}
-			}
-			ended.Store(true)
-			done <- r
-		}()
-		r.value, r.err = load(loaderCtx)
+	return await(ctx, &c.wg, usercode.Func{Name: "stampede: a loader", Log: c.cfg.log}, func() (R, error) {
+		defer ended.Store(true)
+		return load(loaderCtx)
 	})
-	select {
-	case r := <-done:
-		return r.value, r.err
-	case <-ctx.Done():
-	}
-	select {
-	case r := <-done:
-		return r.value, r.err
-	default:
-		var none R
-		return none, context.Cause(ctx)
-	}
 }
-
-func newPanicError(value any) error { return &PanicError{Value: value, Stack: debug.Stack()} }

@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/internal/callbacks"
 )
 
 // loadAndStore calls the loader while holding cl, the exclusive right to load the key, and stores the result. The caller
@@ -50,13 +52,13 @@ func claimLost(ctx context.Context) bool {
 
 // loadFailed tells the waiters that the load failed. accepted is false if the claim is known to have been lost.
 func (c *Cache[V]) loadFailed(cl *Claim[V], t task[V], err error) (out outcome[V], accepted bool) {
-	c.cfg.hooks.reportError(t.key, "load", err)
+	t.by.reportError(t.key, "load", err)
 	if c.endedByClose(err) {
 		cl.drop(cl.ctx)
 		return outcome[V]{err: ErrClosed}, true
 	}
 	valid, failErr := cl.giveUp(cl.ctx, err, t.settings.errorTTL)
-	c.cfg.hooks.reportError(t.key, "fail", failErr)
+	t.by.reportError(t.key, "fail", failErr)
 	lost := failErr == nil && !valid
 	return outcome[V]{err: &LoadError{Key: t.key, Err: noAbsence(err)}, unshared: lost}, !lost
 }
@@ -70,7 +72,11 @@ func (c *Cache[V]) endedByClose(err error) bool {
 
 // storeLoaded encodes and stores a loaded value.
 func (c *Cache[V]) storeLoaded(cl *Claim[V], t task[V], l *Load, v V) (out outcome[V], accepted bool) {
-	w, err := c.encode(t.key, v, l.settings(t.settings))
+	by := t.by
+	if deadline, has := cl.ctx.Deadline(); has { // encoding counts as a part of the load
+		by.timeout = max(time.Until(deadline), callbacks.Patience)
+	}
+	w, err := c.encode(by, t.key, v, l.settings(t.settings))
 	if err != nil {
 		return c.loadFailed(cl, t, fmt.Errorf("encoding the value: %w", err))
 	}
@@ -80,7 +86,7 @@ func (c *Cache[V]) storeLoaded(cl *Claim[V], t task[V], l *Load, v V) (out outco
 // storeResult stores w, which is the result of a load, and completes the load's outcome.
 func (c *Cache[V]) storeResult(cl *Claim[V], t task[V], out outcome[V], w write) (_ outcome[V], accepted bool) {
 	accepted, err := cl.store(cl.ctx, w)
-	c.cfg.hooks.reportError(t.key, "store", err)
+	t.by.reportError(t.key, "store", err)
 	switch {
 	case err != nil:
 		out.unwritten = fmt.Errorf("%w: storing %q: %w", ErrUnavailable, t.key, err)
@@ -102,7 +108,7 @@ const anyMark = "*"
 // load that has lost its claim: Put and Invalidate remove the old value with the claim, but an eviction does not.
 func (c *Cache[V]) isGone(ctx context.Context, t task[V], mark string) bool {
 	r, err := c.data.read(context.WithoutCancel(ctx), t.names)
-	c.cfg.hooks.reportError(t.key, "read", err)
+	t.by.reportError(t.key, "read", err)
 	return err == nil && (r.blob == nil || mark != anyMark && markOf(r.blob) != mark)
 }
 
@@ -124,7 +130,7 @@ func (c *Cache[V]) loadWithoutClaim(ctx context.Context, t task[V]) outcome[V] {
 	case c.endedByClose(err):
 		return outcome[V]{err: ErrClosed}
 	default:
-		c.cfg.hooks.reportError(t.key, "load", err)
+		t.by.reportError(t.key, "load", err)
 		return outcome[V]{err: &LoadError{Key: t.key, Err: err}}
 	}
 	c.local.endLoad(t, ticket, l, v, err)

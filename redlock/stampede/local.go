@@ -3,7 +3,8 @@ package stampede
 import (
 	"context"
 	"errors"
-	"sync"
+	"slices"
+	"sync/atomic"
 
 	"github.com/quorumlock/quorumlock/redlock/stampede/internal/memory"
 )
@@ -21,14 +22,14 @@ type localValue[V any] struct {
 	mark  string // see foundValue
 	// entry returns the decoded value. A value that this Cache has written is decoded at its first hit. So a miss does not pay
 	// for that, no hit shares memory with the caller of Put or with a loader, and a hit is the same as one from the data server.
-	entry func() (Entry[V], error)
+	entry func(caller) (Entry[V], error)
 }
 
 func newLocalTier[V any](c *Cache[V]) *localTier[V] {
 	if c.cfg.local == nil {
 		return nil
 	}
-	c.subscriber.refused = func(err error) { c.cfg.hooks.reportError("", "subscribe", err) }
+	c.subscriber.refused = func(err error) { c.reportLater("", "subscribe", err) }
 	return &localTier[V]{cache: c, copies: memory.New[localValue[V]](memory.Config{
 		Capacity: c.cfg.local.entries, MaxAge: c.cfg.local.maxAge, Clock: c.cfg.clock,
 		Subscribe: func(key string, w memory.Watcher) func() {
@@ -46,23 +47,23 @@ func (l *localTier[V]) usedBy(ctx context.Context) *localTier[V] {
 }
 
 // find returns a copy that may be served without asking the data server, or the zero foundValue.
-func (l *localTier[V]) find(key string, s *settings) foundValue[V] {
+func (l *localTier[V]) find(by caller, key string, s *settings) foundValue[V] {
 	if l == nil {
 		return foundValue[V]{}
 	}
-	if f, trust := l.get(key, s); trust == memory.Current && f.freshness != overdue {
+	if f, trust := l.get(by, key, s); trust == memory.Current && f.freshness != overdue {
 		return f
 	}
 	return foundValue[V]{}
 }
 
 // get returns the copy of a key, classified like a value of the data server.
-func (l *localTier[V]) get(key string, s *settings) (foundValue[V], memory.Trust) {
+func (l *localTier[V]) get(by caller, key string, s *settings) (foundValue[V], memory.Trust) {
 	v, ttl, trust := l.copies.Get(key, s.staleIfError)
 	if trust == memory.None {
 		return foundValue[V]{}, memory.None
 	}
-	entry, err := v.entry()
+	entry, err := v.entry(by)
 	if err != nil { // the read that follows reports the error
 		return foundValue[V]{}, memory.None
 	}
@@ -91,7 +92,7 @@ func (l *localTier[V]) endRead(ctx context.Context, t task[V], ticket memory.Tic
 		header, entry := f.frame, f.entry
 		header.payload, entry.Source = nil, Hit
 		l.copies.EndRead(ticket, &memory.Copy[localValue[V]]{
-			Value: localValue[V]{header, f.mark, func() (Entry[V], error) { return entry, nil }},
+			Value: localValue[V]{header, f.mark, func(caller) (Entry[V], error) { return entry, nil }},
 			TTL:   header.hard - entry.Age, Grace: t.settings.staleIfError,
 		})
 	}
@@ -101,14 +102,14 @@ func (l *localTier[V]) endRead(ctx context.Context, t task[V], ticket memory.Tic
 // duringOutage returns what a call should use after a failed read. A copy that is young enough replaces the read. An older one
 // is added to the failure as an overdue value, for [WithStaleIfError]. A read that outlasts the caller's deadline has failed too.
 func (l *localTier[V]) duringOutage(ctx context.Context, t task[V], failed foundValue[V]) foundValue[V] {
-	f, trust := l.get(t.key, &t.settings)
+	f, trust := l.get(t.by, t.key, &t.settings)
 	switch {
 	case trust == memory.None, errors.Is(ctx.Err(), context.Canceled):
 		return failed
 	case trust == memory.Fallback, f.freshness == overdue:
 		f.err, f.freshness, f.entry.Source = failed.err, overdue, Stale
 	default:
-		l.cache.cfg.hooks.reportError(t.key, "read", failed.err)
+		t.by.reportError(t.key, "read", failed.err)
 	}
 	return f
 }
@@ -131,9 +132,31 @@ func (l *localTier[V]) endWrite(key string, ticket memory.Ticket[localValue[V]],
 	header := f
 	header.payload = nil
 	l.copies.EndWrite(key, ticket, &memory.Copy[localValue[V]]{
-		Value: localValue[V]{header, markOf(blob), sync.OnceValues(func() (Entry[V], error) { return l.cache.decodeEntry(f, Hit) })},
+		Value: localValue[V]{header, markOf(blob), l.decodeLazily(f)},
 		TTL:   f.hard, Grace: s.staleIfError,
 	})
+}
+
+// decodeLazily returns a function that decodes f at its first call, and remembers the result. Unlike with sync.OnceValues, concurrent
+// calls do not wait for each other, so a codec that blocks or exits its goroutine affects only one of them.
+func (l *localTier[V]) decodeLazily(f frame) func(caller) (Entry[V], error) {
+	type state struct {
+		// encoded is nil once decoded is set.
+		encoded *frame
+		decoded result[Entry[V]]
+	}
+	var current atomic.Pointer[state]
+	current.Store(&state{encoded: &f})
+	return func(by caller) (Entry[V], error) {
+		if s := current.Load(); s.encoded != nil {
+			own := *s.encoded
+			own.payload = slices.Clone(own.payload) // the codec may modify the bytes
+			entry, err := l.cache.decodeEntry(by, own, Hit)
+			current.CompareAndSwap(s, &state{decoded: result[Entry[V]]{entry, err}})
+		}
+		s := current.Load()
+		return s.decoded.value, s.decoded.err
+	}
 }
 
 // endLoad keeps the result of a load without a claim. err is nil, or matches ErrNotFound.
@@ -143,7 +166,7 @@ func (l *localTier[V]) endLoad(t task[V], ticket memory.Ticket[localValue[V]], l
 	}
 	w := absence(t.settings, err)
 	if err == nil {
-		if w, err = l.cache.encode(t.key, v, load.settings(t.settings)); err != nil {
+		if w, err = l.cache.encode(t.by, t.key, v, load.settings(t.settings)); err != nil {
 			l.forget(t.key)
 			return
 		}

@@ -92,7 +92,6 @@ func (c *Cache[V]) lockMissing(ctx context.Context, t task[V], f foundValue[V], 
 	cl, out := c.findOrClaim(waiting, t, f)
 	switch {
 	case cl != nil:
-		c.wg.Go(cl.dropIfUnused)
 		return ToLoad, cl, nil
 	case out.retry, out.entry.Source != 0, errors.Is(context.Cause(waiting), errWaitTimeout):
 		return ToWait, nil, nil

@@ -85,28 +85,36 @@ func (c *Cache[V]) getMany(ctx context.Context, tasks []task[V], load BatchLoade
 			errs = append(errs, out.err)
 		}
 	}
+	// Report the stored values before any key is claimed. A hook that blocks or panics would otherwise keep the batch from starting.
+	stored := make([]bool, len(tasks))
+	for i, t := range tasks {
+		if out := c.serveStored(ctx, t, found[i]); out.known() { // starts no refresh, because t has no loader yet
+			stored[i] = true
+			collect(t.key, out)
+		}
+	}
 	first := rand.IntN(len(tasks)) // processes with the same keys should start at different keys
 	for i := range tasks {
 		i = (i + first) % len(tasks)
-		t, f := tasks[i], found[i]
+		t, f := c.inBackground(tasks[i]), found[i]
 		// The batch applies the load timeout itself, because its load begins only when it is known for every key who loads
 		// it.
 		t.batch, t.load, t.settings.loadTimeout = b, b.loadKey, 0
-		if out := c.serveStored(ctx, t, f); out.known() {
-			if f.freshness != stale && f.freshness != early { // otherwise the background refresh calls b.decided
+		switch {
+		case !stored[i]:
+			calls.Go(func() {
+				out := c.awaitFlight(ctx, &t, f)
 				b.decided(t.key)
-			}
-			collect(t.key, out)
-			continue
-		}
-		calls.Go(func() {
-			out := c.awaitFlight(ctx, &t, f)
+				if out.retry {
+					out = c.get(ctx, t)
+				}
+				collect(t.key, out)
+			})
+		case f.freshness == stale, f.freshness == early:
+			c.refreshInBackground(ctx, t, f) // calls b.decided
+		default:
 			b.decided(t.key)
-			if out.retry {
-				out = c.get(ctx, t)
-			}
-			collect(t.key, out)
-		})
+		}
 	}
 	calls.Wait()
 	return errs

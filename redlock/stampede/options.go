@@ -282,7 +282,8 @@ func defaultLockTTL(locker *redlock.Locker) Option {
 }
 
 // WithLoadTimeout limits how long a load may take. The contexts of the callers do not cancel a load. A loader that ignores
-// the cancellation of its own context continues, but its result is discarded. Default [DefaultLoadTimeout].
+// the cancellation of its own context continues, but its result is discarded. The limit includes encoding the value.
+// Default [DefaultLoadTimeout].
 func WithLoadTimeout(d time.Duration) LoadOption {
 	return loadOption(func(s *settings) { s.loadTimeout = d })
 }

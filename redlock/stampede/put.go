@@ -30,7 +30,7 @@ func (c *Cache[V]) Put(ctx context.Context, key string, v V, ttl time.Duration) 
 	if s.expired() {
 		return c.invalidate(ctx, t)
 	}
-	w, err := c.encode(t.key, v, s)
+	w, err := c.encode(t.by, t.key, v, s)
 	if err != nil {
 		return encodingError(key, err)
 	}
@@ -54,7 +54,7 @@ func (c *Cache[V]) PutFor(ctx context.Context, key string, v V, ttl time.Duratio
 	if err != nil {
 		return err
 	}
-	w, err := c.encode(t.key, v, t.settings.withTTL(cmp.Or(ttl, t.settings.fresh)))
+	w, err := c.encode(t.by, t.key, v, t.settings.withTTL(cmp.Or(ttl, t.settings.fresh)))
 	if err != nil {
 		return encodingError(key, err)
 	}

@@ -107,7 +107,7 @@ func (r *renewer[V]) due() (due []*Claim[V], wait time.Duration) {
 		if !now.Add(renewAhead).Before(at) {
 			at = now.Add(cl.renewInterval())
 			r.claims[cl] = at
-			if !cl.renewing { // skip a claim whose previous renewal is still in flight
+			if !cl.renewing && cl.ctx.Err() == nil { // skip a claim whose previous renewal is in flight, or whose time is over
 				cl.renewing = true
 				cl.renewals.Add(1)
 				due = append(due, cl)
@@ -127,7 +127,7 @@ func (cl *Claim[V]) renew() {
 		switch {
 		case cl.ctx.Err() != nil:
 		case err != nil: // keep loading: the next renewal may succeed, and store.lua checks the claim anyway
-			c.renewErrors.Add(&c.hookCalls, func() { c.cfg.hooks.reportError(cl.key, "renew", err) })
+			c.reportLater(cl.key, "renew", err)
 			if cl.lease != nil && cl.lease.Context().Err() != nil { // neither the lock nor the claim keeps other loaders out
 				cl.lost()
 			}

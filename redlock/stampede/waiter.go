@@ -41,7 +41,7 @@ const minPollInterval = 10 * time.Millisecond
 func (w *waiter[V]) await(ctx context.Context) outcome[V] {
 	c, t := w.cache, w.task
 	if w.listener == nil {
-		layer.CallHook(c.cfg.hooks.Wait, WaitEvent{Key: t.key})
+		layer.CallHook(t.by.Wait, WaitEvent{Key: t.key})
 		t.batch.decided(t.key)
 		w.listener = c.subscriber.listen(t.names.channel)
 		w.listener.awaitConfirmed(ctx, t.settings.fallback)
@@ -133,10 +133,10 @@ func (w *waiter[V]) decode(m message) outcome[V] {
 	f, err := decodeFrame(m.body)
 	var entry Entry[V]
 	if err == nil {
-		entry, err = c.decodeEntry(f, Waited)
+		entry, err = c.decodeEntry(w.task.by, f, Waited)
 	}
 	if err != nil {
-		c.cfg.hooks.reportError(key, "decode", err)
+		w.task.by.reportError(key, "decode", err)
 		w.unusable = true
 		return outcome[V]{}
 	}

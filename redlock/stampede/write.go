@@ -4,8 +4,6 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
-
-	"github.com/quorumlock/quorumlock/redlock/internal/layer"
 )
 
 // A write is a value or an absence that is about to be stored.
@@ -18,16 +16,16 @@ type write struct {
 
 // encode prepares the write of a value. A value that the codec would change is reported, and is neither stored nor sent to
 // other processes, so that no hit differs from the value that was loaded.
-func (c *Cache[V]) encode(key string, v V, s settings) (write, error) {
-	payload, err := c.codec.Marshal(v)
+func (c *Cache[V]) encode(by caller, key string, v V, s settings) (write, error) {
+	encoded, err := callCodec(c, by, c.codec.marshal, v)
 	if err != nil {
 		return write{}, err
 	}
-	if lossy := layer.CheckStrings(c.codec.Codec, v, payload); lossy != nil {
-		c.cfg.hooks.reportError(key, "store", lossy)
-		return write{settings: s.withTTL(0), lossy: lossy}, nil
+	if encoded.lossy != nil {
+		by.reportError(key, "store", encoded.lossy)
+		return write{settings: s.withTTL(0), lossy: encoded.lossy}, nil
 	}
-	return write{settings: s, frame: frame{payload: payload}}, nil
+	return write{settings: s, frame: frame{payload: encoded.payload}}, nil
 }
 
 // encode returns the frame as the data server stores it. random in [0, 1) selects the jitter of its TTL.

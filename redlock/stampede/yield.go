@@ -83,7 +83,7 @@ func (cl *Claim[V]) yield() {
 	c.renewer.remove(cl)
 	id := claimID(cl.Token(), 0)
 	err := c.data.rename(context.WithoutCancel(cl.ctx), cl.names, cl.id, id, cl.settings.lockTTL)
-	c.cfg.hooks.reportError(cl.key, "renew", err)
+	cl.by.reportError(cl.key, "renew", err)
 	cl.id = id // after an error, the claim under the old ID expires
 	cl.releaseLease(cl.ctx)
 	c.renewer.add(cl)

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quorumlock/quorumlock/internal/usercode"
 	"github.com/quorumlock/quorumlock/redlock/internal/layer"
 	"github.com/quorumlock/quorumlock/redlock/internal/notice"
 )
@@ -16,6 +17,8 @@ type Codec[T any] interface {
 	Marshal(task T) ([]byte, error)
 	Unmarshal(data []byte) (T, error)
 }
+
+var userCodec = usercode.Func{Name: "taskqueue: a codec"}
 
 // JSON returns the default codec, which uses package encoding/json. That package changes strings that are not valid UTF-8.
 // A task with such a string is still added, and a warning is logged.

@@ -10,6 +10,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/redlock/internal/callbacks"
 	"github.com/quorumlock/quorumlock/redlock/internal/layer"
 	"github.com/quorumlock/quorumlock/redlock/internal/redisscript"
 	"github.com/quorumlock/quorumlock/redlock/taskqueue/internal/script"
@@ -311,13 +312,9 @@ func (f *fetcher) reportReclaimed(reply reclaimReply) {
 		layer.CallHook(f.cfg.hooks.Reclaimed, ReclaimedEvent{Task: j.taskID(), Attempt: j.attempt})
 	}
 	if len(reply.jobs) > 0 && f.cfg.hooks.Reclaimed != nil {
-		f.hooks.Flush(min(reclaimedHookTimeout, f.cfg.visibility/10))
+		f.hooks.Flush(min(callbacks.Patience, f.cfg.visibility/10)) // so that a quick hook runs before the handlers
 	}
 }
-
-// reclaimedHookTimeout is how long reclaimed tasks wait for the Reclaimed hook, so that a fast hook runs before their
-// handlers.
-const reclaimedHookTimeout = 100 * time.Millisecond
 
 // admit registers jobs and passes them to the workers. sent is the time just before the command that fetched them, from
 // which their visibility timeout counts.

@@ -4,9 +4,10 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
-	"runtime/debug"
 	"sync"
 	"time"
+
+	"github.com/quorumlock/quorumlock/internal/usercode"
 )
 
 // workLoop runs jobs until e.ready is closed. Once stop is canceled, it releases jobs instead of running them. If a handler
@@ -41,30 +42,26 @@ func (e *engine) runJob(tasks context.Context, j *job) {
 		return
 	}
 	started := time.Now()
-	err := error(&PanicError{})
-	defer func() { // also runs after runtime.Goexit
+	usercode.Func{Name: "taskqueue: a handler"}.Run(func() error { return e.callHandler(ctx, j) }, func(err error) {
+		if fault := usercode.FaultOf(err); fault != nil {
+			err = &PanicError{Value: fault.Value, Stack: fault.Stack}
+		}
 		took := time.Since(started)
 		e.jobs.finish(j, took)
 		o := e.outcomeOf(ctx, j, err)
 		o.took = took
 		e.outcomes <- o
-	}()
-	err = e.callHandler(ctx, j)
+	})
 }
 
-// callHandler calls the handler and turns a panic into an error.
-func (e *engine) callHandler(ctx context.Context, j *job) (err error) {
+// callHandler calls the handler with the task's timeout.
+func (e *engine) callHandler(ctx context.Context, j *job) error {
 	if e.cfg.timeout > 0 {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, e.cfg.timeout)
 		defer cancel()
 	}
 	defer e.watchHandler(ctx, j)()
-	defer func() {
-		if r := recover(); r != nil {
-			err = &PanicError{Value: r, Stack: debug.Stack()}
-		}
-	}()
 	return e.handle(ctx, j)
 }
 

@@ -29,6 +29,8 @@
 //     rejected.
 //   - Each tick of a schedule adds exactly one task, even when the leader changes.
 //
+// "Arguments and callbacks" in package [redlock] says what happens if a handler, a codec or a hook panics.
+//
 // # Limits
 //
 //   - Handlers must be idempotent. If a process crashes, or stalls for longer than the visibility timeout, a task runs

@@ -10,6 +10,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/quorumlock/internal/usercode"
 	"github.com/quorumlock/quorumlock/redlock/internal/layer"
 	"github.com/quorumlock/quorumlock/redlock/internal/redisscript"
 	"github.com/quorumlock/quorumlock/redlock/leader"
@@ -154,7 +155,7 @@ func (m *Maintainer) Run(ctx context.Context) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	var background sync.WaitGroup
 	background.Go(func() { m.watchLeader(ctx) })
-	background.Go(func() { m.watchSchedules(ctx) })
+	background.Go(func() { usercode.Func{Name: "taskqueue: a Schedule"}.Notify(func() { m.watchSchedules(ctx) }) })
 	defer background.Wait()
 	defer stop(nil)
 	err := m.elector.Run(layer.RequireToken(ctx), func(term context.Context, t leader.Term) error {
@@ -176,6 +177,8 @@ func (m *Maintainer) Run(ctx context.Context) error {
 // If the work has failed or hung for 10 seconds, Lead returns so that a healthy process can take over. It does not wait for a
 // command that hangs. Such a command ends with the client's timeout, and is rejected once a newer leader has acted. Unlike
 // [Maintainer.Run], Lead does nothing while another process leads, so it cannot warn about a schedule that the leader lacks.
+//
+// The Schedule and the task function of [WithCron] are a part of the leader function, so their panics reach the caller of Lead.
 //
 // Errors: the error of ctx; [ErrStale] if a newer leader has acted; [leader.ErrUnhealthy], with the last error of the work;
 // [*ConfigError] if the term has no token.

@@ -49,7 +49,12 @@ func WithCron[T any](name string, schedule Schedule, task func(tick time.Time) T
 				return nil, errors.New("the task function of a schedule is nil")
 			}
 			return func(tick time.Time) (string, error) {
-				data, err := codec.Marshal(task(tick))
+				var data []byte
+				payload := task(tick)
+				err := userCodec.Call(func() (err error) {
+					data, err = codec.Marshal(payload)
+					return err
+				})
 				return string(data), err
 			}, nil
 		}})

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/internal/usercode"
 	"github.com/quorumlock/quorumlock/redlock/internal/layer"
 	"github.com/quorumlock/quorumlock/redlock/taskqueue/internal/script"
 )
@@ -51,7 +52,7 @@ func (t *maintainerTerm) work(ctx context.Context) error {
 			return layer.ContextError(ctx, "taskqueue")
 		}
 		if err != nil {
-			t.cfg.onError(err)
+			usercode.Func{Name: "taskqueue: the function of WithMaintainerError"}.Notify(func() { t.cfg.onError(err) })
 		}
 		if errors.Is(err, ErrStale) {
 			return err

@@ -2,10 +2,10 @@ package taskqueue
 
 import (
 	"fmt"
-	"log/slog"
 	"sync"
 	"time"
 
+	"github.com/quorumlock/quorumlock/internal/usercode"
 	"github.com/quorumlock/quorumlock/redlock/internal/notice"
 	"github.com/quorumlock/quorumlock/redlock/leader"
 )
@@ -113,7 +113,7 @@ func (c *activeSchedule) logDropped(ending bool) {
 	}
 	warn := d.notice.Warn
 	if ending {
-		warn = slog.Warn
+		warn = usercode.Logger(nil).Warn
 	}
 	warn(fmt.Sprintf("taskqueue: schedule %s of queue %s has dropped ticks, because %s", c.name, c.queue, d.reason),
 		"from", d.from.UTC(), "until", d.until.UTC())

@@ -2,12 +2,12 @@ package taskqueue
 
 import (
 	"errors"
-	"log/slog"
 	"runtime"
-	"runtime/debug"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/quorumlock/quorumlock/internal/usercode"
 )
 
 const (
@@ -60,16 +60,15 @@ func (w *watchdog) reason() error {
 func goForwardingPanic(group *sync.WaitGroup, f func() error) <-chan func() error {
 	result := make(chan func() error, 1)
 	group.Go(func() {
-		finish := func() error { runtime.Goexit(); return nil }
-		defer func() {
-			if value := recover(); value != nil {
-				slog.Error("taskqueue: a maintainer has panicked", "panic", value, "stack", string(debug.Stack())) // the second panic lacks this stack
-				finish = func() error { panic(value) }
-			}
-			result <- finish
-		}()
-		err := f()
-		finish = func() error { return err }
+		err := usercode.Func{Name: "taskqueue: a maintainer"}.Call(f) // logs the stack, which the second panic lacks
+		switch fault := usercode.FaultOf(err); {
+		case fault == nil:
+			result <- func() error { return err }
+		case fault.Value == nil:
+			result <- func() error { runtime.Goexit(); return nil }
+		default:
+			result <- func() error { panic(fault.Value) }
+		}
 	})
 	return result
 }

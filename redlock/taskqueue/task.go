@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"strings"
 	"time"
+
+	"github.com/quorumlock/quorumlock/internal/usercode"
 )
 
 // A Task is one delivery of a task to a Handler.
@@ -82,7 +84,7 @@ func errorText(err error, otherwise string) string {
 	return err.Error()
 }
 
-// A PanicError reports that a Handler panicked. It is always a pointer.
+// A PanicError reports that a Handler panicked, or returned an error whose methods panic. It is always a pointer.
 type PanicError struct {
 	// Value is the value of the panic, or nil if the Handler called runtime.Goexit.
 	Value any
@@ -147,16 +149,18 @@ func truncate(text string) string { return text[:min(len(text), maxErrorBytes)] 
 
 // decode decodes the task of an entry.
 func decode[T any](codec Codec[T], j *job) (task Task[T], err error) {
-	defer func() {
-		if r := recover(); r != nil {
-			err = &decodeError{fmt.Errorf("the codec panicked: %v", r)}
-		}
-	}()
 	payload, ok := j.values[fieldPayload].(string)
 	if !ok {
 		return task, &decodeError{errNoPayload}
 	}
-	value, err := codec.Unmarshal([]byte(payload))
+	var value T
+	userCodec.Run(func() (err error) {
+		value, err = codec.Unmarshal([]byte(payload))
+		return err
+	}, func(result error) { err = result })
+	if fault := usercode.FaultOf(err); fault != nil {
+		err = fmt.Errorf("the codec panicked: %v", fault.Value)
+	}
 	if err != nil {
 		return task, &decodeError{err}
 	}

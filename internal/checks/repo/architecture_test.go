@@ -22,7 +22,7 @@ const goRedis = "github.com/redis/go-redis"
 var library = []string{"clock/...", "quorum/...", "redlock/..."}
 
 // leaves are the packages that import nothing from this project, and that every package may import.
-var leaves = []string{"redlock/safetext", "internal/advice", "internal/backoff", "internal/plurality", "internal/starvation", "internal/survey"}
+var leaves = []string{"redlock/safetext", "internal/advice", "internal/backoff", "internal/plurality", "internal/starvation", "internal/survey", "internal/usercode"}
 
 // layering maps each package of the library to the project's packages that it may import. "x/..." stands for x and all
 // packages below it. A package in x/internal follows the rule for x, unless it is listed itself. Test files may import
@@ -77,7 +77,7 @@ var layering = map[string][]string{
 
 	// The packages that are built on the lock use its public API, like any other program.
 	"redlock/internal/locktest": {"quorum/quorumtest/testkit", "redlock"},
-	"redlock/internal/layer":    {"quorum", "redlock"}, // code that these packages share
+	"redlock/internal/layer":    {"quorum", "redlock", "redlock/internal/callbacks", "redlock/internal/notice"}, // code that these packages share
 	"redlock/redlocktest":       {"clock", "quorum", "quorum/memnode", "redlock"},
 	"redlock/fence":             {"redlock", "redlock/internal/layer", "redlock/internal/redisscript"},
 	"redlock/fence/fencetest":   {"redlock/fence"},

@@ -2,12 +2,16 @@
 // such as the goroutines that renew leases.
 //
 // A [Queue] calls its functions one at a time, in the order in which they were added, and drops none. It has no size
-// limit, so it grows while the functions are slower than the events that they report.
+// limit, so it grows while the functions are slower than the events that they report. A function that panics or exits its goroutine
+// is logged, and does not affect the others.
 package callbacks
 
 import (
+	"log/slog"
 	"sync"
 	"time"
+
+	"github.com/quorumlock/quorumlock/internal/usercode"
 )
 
 // A Queue calls functions in order, in a goroutine that exists only while there is something to call. Its zero value is
@@ -26,7 +30,7 @@ func (q *Queue) Add(g *Group, f func()) {
 	q.pending = append(q.pending, f)
 	if !q.busy {
 		q.busy = true
-		g.start(q.drain)
+		q.start(g)
 	}
 }
 
@@ -45,7 +49,7 @@ func (q *Queue) Resume(g *Group) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.busy = len(q.pending) > 0; q.busy {
-		g.start(q.drain)
+		q.start(g)
 	}
 }
 
@@ -62,13 +66,16 @@ func (q *Queue) AddIfBusy(f func()) bool {
 // Flush waits until the functions that were added before have returned, but no longer than timeout.
 func (q *Queue) Flush(timeout time.Duration) {
 	flushed := make(chan struct{})
-	if !q.AddIfBusy(func() { close(flushed) }) {
-		return
+	if q.AddIfBusy(func() { close(flushed) }) {
+		await(flushed, timeout)
 	}
+}
+
+func await(done <-chan struct{}, timeout time.Duration) {
 	timer := time.NewTimer(timeout)
 	defer timer.Stop()
 	select {
-	case <-flushed:
+	case <-done:
 	case <-timer.C:
 	}
 }
@@ -80,10 +87,20 @@ func (q *Queue) Len() int {
 	return len(q.pending)
 }
 
-func (q *Queue) drain() {
-	for f := q.next(); f != nil; f = q.next() {
-		f()
-	}
+// start starts the goroutine that calls the pending functions.
+func (q *Queue) start(g *Group) {
+	g.Go(func() {
+		drained := false
+		defer func() {
+			if !drained { // a function has called runtime.Goexit
+				q.start(g)
+			}
+		}()
+		for f := q.next(); f != nil; f = q.next() {
+			g.run(f)
+		}
+		drained = true
+	})
 }
 
 // next removes and returns the oldest function. If there is none, the queue becomes idle.
@@ -102,13 +119,44 @@ func (q *Queue) next() func() {
 // A Group tracks the goroutines of any number of queues, so that their owner can wait for them. Unlike a
 // [sync.WaitGroup], a Group may grow at any time, also during Wait. Its zero value is ready to use.
 type Group struct {
+	// Log receives the faults of the functions. If it is nil, the default logger of package slog is used.
+	Log *slog.Logger
+
 	mu      sync.Mutex
 	running int
 	// idle is closed when running drops to 0. It is nil while no goroutine is in Wait.
 	idle chan struct{}
 }
 
-func (g *Group) start(f func()) {
+// Patience is how long the library waits for a hook that runs in another goroutine. It is long enough that a quick hook has seen an
+// event before the library goes on, and short enough that a slow hook holds nothing up.
+const Patience = 100 * time.Millisecond
+
+// Call calls f in a goroutine of the group, and waits for it, but no longer than [Patience].
+func (g *Group) Call(f func()) {
+	ended := make(chan struct{})
+	g.Go(func() {
+		defer close(ended)
+		g.run(f)
+	})
+	await(ended, Patience)
+}
+
+// Hook returns a function that calls hook as [Group.Call] does, or nil if hook is nil.
+func Hook[E any](g *Group, hook func(E)) func(E) {
+	if hook == nil {
+		return nil
+	}
+	return func(event E) { g.Call(func() { hook(event) }) }
+}
+
+// run calls f in the current goroutine.
+func (g *Group) run(f func()) {
+	usercode.Func{Name: "redlock: a hook", Log: g.Log}.Run(func() error { f(); return nil }, func(error) {})
+}
+
+// Go calls f in a goroutine of the group.
+func (g *Group) Go(f func()) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.running++
@@ -139,3 +187,12 @@ func (g *Group) Wait() {
 		<-idle
 	}
 }
+
+// InBackground is implemented by an option of package redlock that embeds [Background]. The lock then calls the hooks that
+// would run in the caller's goroutine with [Group.Call].
+type InBackground interface{ hooksInBackground() }
+
+// Background implements [InBackground].
+type Background struct{}
+
+func (Background) hooksInBackground() {}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/redlock"
+	"github.com/quorumlock/quorumlock/redlock/internal/callbacks"
 )
 
 // The module redlockgocron calls OwnLease and LongestTTL, and may be older than this module. So keep their signatures.
@@ -35,6 +36,13 @@ func OwnLease(ctx context.Context, own ...redlock.AcquireOption) []redlock.Acqui
 	}
 	return slices.Concat(overrides, own)
 }
+
+// BackgroundHooks is the option for a lease that a package acquires or releases on a goroutine of its own, where a hook of the Locker
+// must neither crash the process nor block the package.
+var BackgroundHooks redlock.AcquireOption = struct {
+	redlock.AcquireOption
+	callbacks.Background
+}{}
 
 type tokenKey struct{}
 

@@ -5,11 +5,12 @@
 package notice
 
 import (
-	"cmp"
 	"context"
 	"log/slog"
 	"sync"
 	"time"
+
+	"github.com/quorumlock/quorumlock/internal/usercode"
 )
 
 // interval is the shortest time between two warnings of one Notice.
@@ -46,7 +47,7 @@ func (n *Notice) Warn(sentence string, args ...any) {
 	if early {
 		return
 	}
-	cmp.Or(n.Log, slog.Default()).Warn(sentence, args...)
+	usercode.Logger(n.Log).Warn(sentence, args...)
 }
 
 // maxCauses bounds the Notices of a ByCause, because a server chooses its error codes.

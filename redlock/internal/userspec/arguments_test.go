@@ -109,7 +109,9 @@ var lockArguments = map[string]argumentRow{
 		go func() {
 			defer giveUp()
 			testkit.Eventually(r, "the first call waits", func() bool { return r.locker.Stats().Waiting == 1 })
-			second = r.start(func(ctx context.Context) error { return r.locker.Do(ctx, "job", noWork, redlock.WithMaxWait(time.Minute)) })
+			second = r.start(func(ctx context.Context) error {
+				return r.locker.Do(ctx, "job", noWork, redlock.WithMaxWait(time.Minute))
+			})
 			testkit.Eventually(r, "both calls wait", func() bool { return r.locker.Stats().Waiting == 2 })
 		}()
 		r.afterwards = func() {
@@ -410,7 +412,9 @@ var otherArguments = map[string]argumentRow{
 		r.Cleanup(func() { _ = g.Close() })
 		return all(g, all(gateway.HashPassword(r.String("a password that is long enough"))))
 	},
-	"redlockhistory.Hooks": func(r *request) []any { return all(redlockhistory.Hooks(io.Discard, r.String("client"), redlock.Hooks{})) },
+	"redlockhistory.Hooks": func(r *request) []any {
+		return all(redlockhistory.Hooks(io.Discard, r.String("client"), redlock.Hooks{}))
+	},
 }
 
 func canceled() context.Context {

@@ -68,7 +68,7 @@ func New(locker *redlock.Locker) *Manager {
 }
 
 // baseOptions come first in the options of every lease. They ask for a token because the Manager orders leases by their tokens.
-var baseOptions = layer.OwnLease(context.Background(), redlock.WithToken())
+var baseOptions = layer.OwnLease(context.Background(), redlock.WithToken(), layer.BackgroundHooks)
 
 // leaseOptions returns the options for a client's lease, in which own overrides the Locker's defaults.
 func leaseOptions(own ...redlock.AcquireOption) []redlock.AcquireOption {
