@@ -31,6 +31,9 @@ func (c *Cache[V]) awaitFlight(ctx context.Context, t *task[V], f foundValue[V])
 		select {
 		case <-fl.done:
 			out := fl.out.forCall(*t)
+			if out.usableUntil != 0 && out.usableUntil.Before(c.cfg.clock.Now()) {
+				return outcome[V]{retry: true}
+			}
 			if !first && out.entry.Source == Loaded {
 				out.entry.Source = Waited
 			}

@@ -213,6 +213,7 @@ func (c *Cache[V]) writeClaim(ctx context.Context, t task[V], cl *Claim[V], seen
 		return c.dataFailed(t, "claim", err), false
 	}
 	for {
+		sent := c.cfg.clock.Now()
 		reply, err := c.data.claim(context.WithoutCancel(ctx), t.names, cl.id, cl.mark, seen, t.settings.lockTTL)
 		if err != nil {
 			if isNoReply(err) {
@@ -230,7 +231,7 @@ func (c *Cache[V]) writeClaim(ctx context.Context, t task[V], cl *Claim[V], seen
 			return outcome[V]{err: redlock.ErrHeld}, false
 		}
 		f := c.classify(t, reply.record, nil)
-		if out := t.outcomeOf(f); out.known() {
+		if out := t.outcomeOf(f, sent); out.known() {
 			return out, false
 		}
 		seen = f.mark
@@ -238,11 +239,13 @@ func (c *Cache[V]) writeClaim(ctx context.Context, t task[V], cl *Claim[V], seen
 }
 
 // outcomeOf returns the outcome for a value that another caller has stored, or the zero outcome if the task cannot use the
-// value.
-func (t task[V]) outcomeOf(f foundValue[V]) outcome[V] {
+// value. sent is when the value was requested.
+func (t task[V]) outcomeOf(f foundValue[V], sent clock.Instant) outcome[V] {
 	if t.force || f.err != nil || f.freshness != fresh && f.freshness != early {
 		return outcome[V]{}
 	}
 	f.entry.Source = Waited
-	return f.outcome(t.key)
+	out := f.outcome(t.key)
+	out.usableUntil = usableUntil(sent, f.frame.fresh-f.entry.Age)
+	return out
 }

@@ -3,6 +3,8 @@ package stampede
 import (
 	"math"
 	"time"
+
+	"github.com/quorumlock/quorumlock/clock"
 )
 
 // freshness says how a stored value may be used.
@@ -55,4 +57,14 @@ func (s settings) times(random float64) (freshFor, hard time.Duration) {
 	cut := time.Duration(float64(s.fresh) * s.jitter * random).Truncate(time.Millisecond)
 	freshFor = max(s.fresh-cut, time.Millisecond)
 	return freshFor, freshFor + s.stale + s.staleIfError
+}
+
+// maxTransit is how long a value may take from the data server to a caller although it expires on the way. It covers a poll interval
+// and a round trip, so that waiters also get values with a very short TTL.
+const maxTransit = 2 * DefaultPollFallback
+
+// usableUntil returns until when waiters may get a value that was fresh for the time left, at since or later. After that they read
+// again, because the value may have expired while this process was frozen.
+func usableUntil(since clock.Instant, left time.Duration) clock.Instant {
+	return since.Add(max(left, maxTransit))
 }

@@ -1,6 +1,10 @@
 package stampede
 
-import "sync/atomic"
+import (
+	"sync/atomic"
+
+	"github.com/quorumlock/quorumlock/clock"
+)
 
 // A seq is a moment in the life of a Cache. It orders calls, loads and changes without a clock. 0 means none.
 type seq uint64
@@ -21,6 +25,8 @@ type outcome[V any] struct {
 	// asOf is the last moment at which the result is known to have been current, or 0 if it still is. A call that began
 	// later must not use the result, because the key may have been invalidated in between.
 	asOf seq
+	// usableUntil, unless it is 0, is when a result from another process may have become too old; see usableUntil.
+	usableUntil clock.Instant
 	// fenced is true if the data server refused the result, because the load had lost its claim.
 	fenced bool
 	// unshared is true if the load has lost its claim, and the waiters in other processes have got no result from it.

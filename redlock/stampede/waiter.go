@@ -18,6 +18,8 @@ type waiter[V any] struct {
 	listener *listener
 	// emptyPolls counts consecutive reads that found neither a usable value nor a claim by a loader.
 	emptyPolls int
+	// caughtUp is a time before which the next message was not published: that of the latest poll, unless the process has stalled.
+	caughtUp clock.Instant
 	// announced is true once the waiter has received a message.
 	announced bool
 	// unusable is true once another process has loaded a value that this process cannot decode or cannot be sent.
@@ -43,6 +45,7 @@ func (w *waiter[V]) await(ctx context.Context) outcome[V] {
 	if w.listener == nil {
 		layer.CallHook(t.by.Wait, WaitEvent{Key: t.key})
 		t.batch.decided(t.key)
+		w.caughtUp = c.cfg.clock.Now()
 		w.listener = c.subscriber.listen(t.names.channel)
 		w.listener.awaitConfirmed(ctx, t.settings.fallback)
 	}
@@ -60,6 +63,10 @@ func (w *waiter[V]) await(ctx context.Context) outcome[V] {
 // poll reads the key. It returns an outcome if there is one, and otherwise the remaining TTL of the other loader's claim.
 func (w *waiter[V]) poll(ctx context.Context, slept bool) (out outcome[V], claimTTL time.Duration) {
 	c, t := w.cache, w.task
+	sent := c.cfg.clock.Now()
+	if sent.Sub(w.caughtUp) <= w.maxPollGap() { // after a stall, old messages may still be in the socket
+		w.caughtUp = sent
+	}
 	r, err := record{}, c.skipsData(t)
 	if err == nil {
 		r, err = c.data.readChanged(ctx, t.names, w.seen)
@@ -69,10 +76,15 @@ func (w *waiter[V]) poll(ctx context.Context, slept bool) (out outcome[V], claim
 	}
 	f := c.classify(t, r, err)
 	w.unusable = w.unusable || f.undecodable
-	if out = t.outcomeOf(f); out.known() && slept && !w.announced {
+	if out = t.outcomeOf(f, sent); out.known() && slept && !w.announced {
 		w.listener.foundByPolling()
 	}
 	return out, r.claimTTL
+}
+
+// maxPollGap returns the longest time between two polls of a process that has not stalled.
+func (w *waiter[V]) maxPollGap() time.Duration {
+	return w.task.settings.fallback + w.task.settings.fallback/10 + maxTransit
 }
 
 // pollInterval returns how long to sleep at most, given the remaining TTL of the other loader's claim. A waiter polls at the
@@ -104,8 +116,7 @@ func (w *waiter[V]) sleep(ctx context.Context, d time.Duration) outcome[V] {
 	}
 }
 
-// handleMessage returns the result that a message carries, or the zero outcome if the waiter has to read the key again. A
-// value is used even if its TTL ran out in transit: the value was stored during this wait, so it is recent enough.
+// handleMessage returns the result that a message carries, or the zero outcome if the waiter has to read the key again.
 func (w *waiter[V]) handleMessage(ctx context.Context, m message) outcome[V] {
 	t := w.task
 	switch {
@@ -140,7 +151,12 @@ func (w *waiter[V]) decode(m message) outcome[V] {
 		w.unusable = true
 		return outcome[V]{}
 	}
-	return foundValue[V]{absent: f.absent, entry: entry}.outcome(key)
+	out, left := foundValue[V]{absent: f.absent, entry: entry}.outcome(key), f.fresh
+	if left <= time.Millisecond { // the value is probably not stored, so reading again would cost another load
+		left = w.maxPollGap()
+	}
+	out.usableUntil = usableUntil(w.caughtUp, left)
+	return out
 }
 
 // keepListeningFor is how long keepListening holds a subscription. It exceeds a cooldown.

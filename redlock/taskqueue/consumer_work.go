@@ -40,6 +40,9 @@ func (e *engine) runJob(tasks context.Context, j *job) {
 	case err != nil:
 		e.jobs.remove(j)
 		return
+	case !e.jobs.isExclusive(j, e.clock.Now()): // after a freeze, expiryLoop would notice that too late
+		e.release(j) // the server refuses the release if another consumer has taken the task over
+		return
 	}
 	started := time.Now()
 	usercode.Func{Name: "taskqueue: a handler"}.Run(func() error { return e.callHandler(ctx, j) }, func(err error) {
