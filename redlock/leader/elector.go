@@ -92,7 +92,7 @@ func (e *Elector) Locker() *redlock.Locker { return e.locker }
 // closed. By then lead has returned and the role has been given up. If the Elector cannot campaign, because the health
 // check fails or the nodes reject its requests, Run logs the reason to the default logger of package slog, at most once a
 // minute, and keeps trying. The exception is a setup that has never worked because the servers do not support the restart
-// guard, such as miniredis without [redlock.GuardOff]: Run then returns at once.
+// guard, such as miniredis without [redlock.GuardOff]: Run then returns at once. A missing permission is no such case.
 //
 // lead runs in the goroutine of Run, with the context of its Term, and must return soon after that context is canceled. The
 // term lasts only until lead returns, so a lead function with nothing to do should block on its context, as [Idle] does. An

@@ -29,8 +29,8 @@ type subscriber struct {
 	cancel   context.CancelFunc
 	canceled context.Context // already canceled, for calls that must not connect
 	running  sync.WaitGroup
-	// cannotUnsubscribe is true once the server has refused UNSUBSCRIBE. Only the goroutine of run uses it.
-	cannotUnsubscribe bool
+	// unsubscribeAfter is when to try UNSUBSCRIBE again after the server has refused it. Only the goroutine of run uses it.
+	unsubscribeAfter clock.Instant
 
 	mu     sync.Mutex
 	topics map[string]*topic
@@ -61,13 +61,14 @@ type listener struct {
 
 func newSubscriber(client redis.UniversalClient, clk clock.Clock, order *sequence) *subscriber {
 	s := &subscriber{
-		client:   client,
-		database: databaseOf(client),
-		clock:    clk,
-		sequence: order,
-		wakeup:   make(chan struct{}, 1),
-		topics:   make(map[string]*topic),
-		unsent:   make(map[string]struct{}),
+		client:           client,
+		database:         databaseOf(client),
+		clock:            clk,
+		sequence:         order,
+		unsubscribeAfter: clock.Never,
+		wakeup:           make(chan struct{}, 1),
+		topics:           make(map[string]*topic),
+		unsent:           make(map[string]struct{}),
 	}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	canceled, cancel := context.WithCancel(context.Background())

@@ -50,6 +50,8 @@ const (
 	maxUnanswered = 1024
 	// maxUnwanted is the number of channels that stay subscribed without a topic if the Redis user may not run UNSUBSCRIBE.
 	maxUnwanted = 1024
+	// unsubscribePause is how long UNSUBSCRIBE is avoided after a refusal, each of which costs a new connection.
+	unsubscribePause = time.Minute
 )
 
 // run uses one connection after another, until the subscriber is closed.
@@ -59,7 +61,7 @@ func (s *subscriber) run() {
 		s.sendRequests(c, attempt)
 		_, refused := errors.AsType[redis.Error](c.err)
 		if refused && strings.Contains(c.err.Error(), "'unsubscribe'") {
-			s.cannotUnsubscribe = true
+			s.unsubscribeAfter = s.clock.Now().Add(unsubscribePause)
 		} else if refused && s.refused != nil {
 			s.refused(c.err)
 		}
@@ -209,7 +211,7 @@ func (s *subscriber) nextRequests(c *connection) (remove, add []string) {
 		return nil, nil
 	}
 	now := s.clock.Now()
-	if !s.cannotUnsubscribe || len(c.unwanted) > maxUnwanted { // a refusal ends the connection, and so its subscriptions
+	if s.unsubscribeAfter.Before(now) || len(c.unwanted) > maxUnwanted { // a refusal ends the connection, and so its subscriptions
 		remove, c.unwanted = c.take(c.unwanted, now)
 	}
 	add, s.unsent = c.take(s.unsent, now)

@@ -19,6 +19,8 @@ const (
 	// moverTTL is the TTL of the mover key, and so how long other consumers wait before they replace a dead mover. The mover
 	// renews the key every third of this time.
 	moverTTL = 6 * time.Second
+	// deniedMoverPause is how long a consumer that lacks a permission leaves the moving to consumers with other Redis users.
+	deniedMoverPause = 5 * time.Second
 )
 
 // moveLoop tries to become the mover, the one consumer that moves the queue's delayed tasks, whenever the queue has none. It
@@ -31,7 +33,7 @@ func (e *engine) moveLoop(ctx, base context.Context) {
 		case <-e.noMover:
 		}
 		if err := e.moveTasks(ctx, base); notice.IsDenied(err) {
-			return // permission denied: leave the moving to a consumer with another Redis user
+			_ = clock.Sleep(ctx, deniedMoverPause) // if ctx is canceled, the select returns
 		}
 	}
 }

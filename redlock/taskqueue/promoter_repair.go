@@ -6,7 +6,6 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/quorumlock/quorumlock/redlock/internal/notice"
 	"github.com/quorumlock/quorumlock/redlock/internal/redisscript"
 	"github.com/quorumlock/quorumlock/redlock/taskqueue/internal/script"
 )
@@ -37,14 +36,10 @@ func (r *repairer) step(ctx context.Context, client redis.UniversalClient, strea
 			r.nextPass = time.Now().Add(DefaultHousekeeping)
 		}
 	}
-	switch {
-	case tasksWait || !isServerError(err):
+	if tasksWait || !isServerError(err) {
 		return err
-	case notice.IsDenied(err):
-		r.nextPass = time.Now().AddDate(0, 0, 1) // retry rarely: each denied call adds to the server's ACL log
-	default:
-		r.nextPass = time.Now().Add(DefaultHousekeeping)
 	}
+	r.nextPass = time.Now().Add(DefaultHousekeeping)
 	return nil
 }
 
