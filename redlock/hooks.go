@@ -1,6 +1,7 @@
 package redlock
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"time"
@@ -280,8 +281,9 @@ type ClockEvent struct {
 
 // LogHooks returns hooks that write every event to logger: as a warning if the event needs an operator's attention,
 // otherwise at debug level. The attributes are named after the fields of the events. The Locker's own warnings about
-// why no lock can be acquired go to logger too.
+// why no lock can be acquired go to logger too. If logger is nil, the default logger of package slog is used.
 func LogHooks(logger *slog.Logger) Hooks {
+	logger = cmp.Or(logger, slog.Default())
 	warn := func(msg string, args ...any) { logger.Log(context.Background(), slog.LevelWarn, msg, args...) }
 	debug := func(msg string, args ...any) { logger.Log(context.Background(), slog.LevelDebug, msg, args...) }
 	// The attributes of frequent events are built only if they are logged.

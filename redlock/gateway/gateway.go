@@ -201,6 +201,9 @@ const maxQueuedLogLines = 10_000
 // continue at another gateway, but leases acquired with RENEW are no longer renewed. If ctx is done first, Shutdown closes
 // the remaining connections immediately and returns the error of ctx.
 func (g *Gateway) Shutdown(ctx context.Context) error {
+	if err := configError(layer.CheckContext(ctx)); err != nil {
+		return err
+	}
 	g.stop()
 	select {
 	case <-g.closed:

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/quorumlock/quorumlock/redlock"
 )
 
 // A Leader describes the leader of a role, according to the nodes. It may be outdated as soon as it is returned, so use it
@@ -54,7 +56,7 @@ type Change struct {
 // Observe returns a channel that delivers the current leader first, and then each change. This Elector's own terms are
 // reported immediately. Other changes are reported at the next poll (see [WithPoll]), so a short term of another process
 // may be missed. A slow reader gets only the latest change. The channel is closed when ctx is done or the Elector is
-// closed. Observe works without Run.
+// closed, and after it has delivered [redlock.ErrClosed] if the Locker is closed. Observe works without Run.
 func (e *Elector) Observe(ctx context.Context) <-chan Change {
 	changes := make(chan Change)
 	e.mu.Lock()
@@ -89,7 +91,9 @@ func (e *Elector) observe(ctx context.Context, changes chan<- Change) {
 		for pollNow := false; !pollNow; {
 			select {
 			case out <- now:
-				last, out = now, nil
+				if last, out = now, nil; errors.Is(now.Err, redlock.ErrClosed) {
+					return
+				}
 			case <-changed:
 				pollNow = true
 			case <-tick.C:
@@ -112,7 +116,7 @@ func (e *Elector) leaderNow(ctx context.Context) Change {
 // differs reports whether c has to be delivered, given that last was delivered before. If nothing has been delivered yet,
 // last is the zero Change and the result is true.
 func (c Change) differs(last Change) bool {
-	if last == (Change{}) {
+	if last == (Change{}) || errors.Is(c.Err, redlock.ErrClosed) {
 		return true
 	}
 	a, b := c.Leader, last.Leader

@@ -107,7 +107,7 @@ func (c *Consumer[T]) Name() string { return c.engine.cfg.name }
 // [Hooks.Error], or logs them if that hook is nil, and retries.
 //
 // Errors: the error of ctx with its cause, joined with an error that counts the outcomes that could not be reported, if any;
-// [ErrRunning] for a second call.
+// [ErrRunning] for a second call. If the client is closed, Run stops as if ctx were canceled with the cause [redis.ErrClosed].
 func (c *Consumer[T]) Run(ctx context.Context) error {
 	if err := configError(layer.CheckContext(ctx)); err != nil {
 		return err

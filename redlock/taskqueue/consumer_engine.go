@@ -38,6 +38,8 @@ type engine struct {
 	// clock keeps counting while the machine is suspended, because other consumers can take over tasks during that time.
 	clock clock.Clock
 
+	// stop has the effect of canceling the context of run.
+	stop   context.CancelCauseFunc
 	jobs   *jobTable
 	reader *reader
 	// noMover wakes moveLoop when no consumer is moving delayed tasks. Its capacity is 1.
@@ -73,6 +75,8 @@ func newEngine(client redis.UniversalClient, queue string, cfg config, handle fu
 // running jobs, reports every outcome to the server, and leaves the group.
 func (e *engine) run(ctx context.Context) error {
 	defer e.hooks.group.Wait()
+	ctx, e.stop = context.WithCancelCause(ctx)
+	defer e.stop(nil)
 	base := context.WithoutCancel(ctx)
 	tasks, cancelTasks := context.WithCancelCause(base)
 	defer cancelTasks(nil)

@@ -7,8 +7,6 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/redis/go-redis/v9"
-
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/redlock/internal/callbacks"
 	"github.com/quorumlock/quorumlock/redlock/internal/layer"
@@ -343,8 +341,8 @@ func (f *fetcher) register(jobs []*job, sent clock.Instant) []*job {
 
 // handleError reports a failed command and sleeps for the backoff.
 func (f *fetcher) handleError(ctx context.Context, op string, err error) {
-	if errors.Is(err, redis.ErrClosed) {
-		f.failures, f.errorsSinceRead = 8, 8 // a closed client does not recover, so use the longest backoff
+	if isClientClosed(ctx, f.client, err) {
+		f.stop(errClientClosed)
 	}
 	// Without Hooks.Error, a lost reply is logged only if the previous command failed too. A single lost reply may only mean
 	// that a server or a proxy closed an idle connection.

@@ -1,7 +1,11 @@
 package taskqueue
 
 import (
+	"context"
 	"errors"
+	"fmt"
+
+	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/internal/layer"
@@ -50,3 +54,12 @@ type ConfigError = redlock.ConfigError
 
 // configError joins errors into a *ConfigError. It returns nil if all of them are nil.
 func configError(errs ...error) error { return layer.ConfigError("taskqueue", errs...) }
+
+// errClientClosed ends the loops of a Consumer or a Maintainer, which could never work again.
+var errClientClosed = fmt.Errorf("taskqueue: close the Redis client only after Run has returned: %w", redis.ErrClosed)
+
+// isClientClosed reports whether err, the error of a command, shows that the application has closed client. The error alone does not:
+// go-redis also closes the clients of servers that have left a Cluster.
+func isClientClosed(ctx context.Context, client redis.UniversalClient, err error) bool {
+	return errors.Is(err, redis.ErrClosed) && errors.Is(client.Ping(ctx).Err(), redis.ErrClosed)
+}

@@ -144,7 +144,8 @@ func NewMaintainer(client redis.UniversalClient, queue string, elector *leader.E
 // closed. If it cannot do its work for 10 seconds, it steps down, and campaigns again after the Elector's initial backoff.
 //
 // The terms have fencing tokens even if the Locker's default is redlock.WithoutToken. Errors are those of [leader.Elector.Run], and a
-// [*ConfigError] if that option was passed to [leader.WithLease].
+// [*ConfigError] if that option was passed to [leader.WithLease]. A leader whose client is closed stops as if ctx were canceled with the
+// cause [redis.ErrClosed].
 func (m *Maintainer) Run(ctx context.Context) error {
 	if m.elector == nil {
 		return configError(errors.New("the elector is nil"))
@@ -160,7 +161,7 @@ func (m *Maintainer) Run(ctx context.Context) error {
 	defer stop(nil)
 	err := m.elector.Run(layer.RequireToken(ctx), func(term context.Context, t leader.Term) error {
 		err := m.lead(term, t, &background)
-		if _, permanent := errors.AsType[*ConfigError](err); permanent {
+		if _, permanent := errors.AsType[*ConfigError](err); permanent || errors.Is(err, errClientClosed) {
 			stop(err) // stop campaigning: the next term would fail as well
 		}
 		return err
@@ -181,7 +182,7 @@ func (m *Maintainer) Run(ctx context.Context) error {
 // The Schedule and the task function of [WithCron] are a part of the leader function, so their panics reach the caller of Lead.
 //
 // Errors: the error of ctx; [ErrStale] if a newer leader has acted; [leader.ErrUnhealthy], with the last error of the work;
-// [*ConfigError] if the term has no token.
+// [*ConfigError] if the term has no token; [redis.ErrClosed] if the client is closed.
 func (m *Maintainer) Lead(ctx context.Context, term leader.Term) error {
 	return m.lead(ctx, term, new(sync.WaitGroup))
 }

@@ -57,6 +57,9 @@ func (t *maintainerTerm) work(ctx context.Context) error {
 		if errors.Is(err, ErrStale) {
 			return err
 		}
+		if isClientClosed(ctx, t.client, err) {
+			return errClientClosed
+		}
 		t.watchdog.endRound(err)
 		_ = clock.Sleep(ctx, wait)
 	}

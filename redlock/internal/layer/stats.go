@@ -1,10 +1,39 @@
 package layer
 
 import (
+	"context"
+	"errors"
 	"slices"
 
 	"github.com/quorumlock/quorumlock/redlock"
 )
+
+// TotalOf is [Total] for the current Stats of lockers. A Locker that is closed still adds its counters, so that no sum decreases, but does
+// not count as unavailable while another one is open.
+func TotalOf(lockers []*redlock.Locker) redlock.Stats {
+	var open, closed []redlock.Stats
+	for _, locker := range lockers {
+		if stats := locker.Stats(); !stats.Available && isClosed(locker) {
+			closed = append(closed, stats)
+		} else {
+			open = append(open, stats)
+		}
+	}
+	if len(open) == 0 {
+		return Total(closed)
+	}
+	sum := Total(open)
+	for _, stats := range closed {
+		AddCounters(&sum, stats)
+	}
+	return sum
+}
+
+// isClosed reports whether locker is closed. It does no I/O, because an open Locker refuses to recover a lock without a label.
+func isClosed(locker *redlock.Locker) bool {
+	_, err := locker.Recover(context.Background(), "-", redlock.WithHolder(""))
+	return errors.Is(err, redlock.ErrClosed)
+}
 
 // Total combines the Stats of several Lockers, as all exporters of metrics report them. It adds up the counters and gauges, except
 // that Available and SpareServers describe the Locker that is worst off. A node that several Lockers use is listed once. all must not
