@@ -30,5 +30,7 @@
 //   - All processes need the same time zone. The package uses the real clock, so test it with testing/synctest instead of
 //     gocron.WithClock.
 //
+// "Arguments and callbacks" in package [redlock] says what happens if a job panics.
+//
 // This package is a separate module, so that applications without it do not depend on gocron.
 package redlockgocron

@@ -5,14 +5,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/go-co-op/gocron/v2"
+	"github.com/google/uuid"
 
 	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/internal/usercode"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/internal/layer"
 )
@@ -48,11 +49,17 @@ const (
 	maxDuration = 30 * 24 * time.Hour
 	// lastAttemptTime is how long after MaxDelay the last attempt of another process may still reach the lock servers.
 	lastAttemptTime = 5 * time.Second
+	// lastAttemptDelay is how long after MaxDelay a run may start if it has waited for the lock servers, because the last attempt of
+	// that wait only begins at MaxDelay. It is less than lastAttemptTime, for which another holder keeps the lock.
+	lastAttemptDelay = time.Second
 )
 
 // NewJob adds job to scheduler, with the given options of gocron. It overrides gocron.WithCronImplementation, and turns off any
 // gocron.Locker for this job. The Locker's defaults WithMinHold, WithRenewedHold, WithMaxHold, WithMinValidity and WithoutRenewal
 // do not apply to the job. To limit a run, set a timeout in [Job.Run].
+//
+// A panic in Run is logged, and fails that run with [gocron.ErrPanicRecovered]. To be notified, pass gocron.AfterJobRunsWithPanic in
+// options: such a listener among the scheduler's global job options does not apply.
 //
 // Errors: [*redlock.ConfigError]; the errors of the scheduler's NewJob, for example for an invalid cron expression.
 func NewJob(scheduler gocron.Scheduler, locker *redlock.Locker, job Job, options ...gocron.JobOption) (gocron.Job, error) {
@@ -61,8 +68,10 @@ func NewJob(scheduler gocron.Scheduler, locker *redlock.Locker, job Job, options
 	}
 	job.MaxDelay = cmp.Or(job.MaxDelay, min(time.Minute+2*locker.MaxTTL(), maxDuration))
 	job.MaxSkew = cmp.Or(job.MaxSkew, defaultMaxSkew)
+	job.Name, job.Schedule = strings.Clone(job.Name), strings.Clone(job.Schedule)
 	r := &runner{job: job, locker: locker, ticks: newTickList(job.MaxDelay, job.MaxSkew)}
-	options = slices.Concat([]gocron.JobOption{gocron.WithName(job.Name)}, options,
+	recovers := gocron.AfterJobRunsWithPanic(func(uuid.UUID, string, any) {}) // gocron recovers only for a job that has this listener
+	options = slices.Concat([]gocron.JobOption{gocron.WithName(job.Name), gocron.WithEventListeners(recovers)}, options,
 		[]gocron.JobOption{gocron.WithCronImplementation(r.ticks), gocron.WithDisabledDistributedJobLocker(true)})
 	return scheduler.NewJob(gocron.CronJob(job.Schedule, true), gocron.NewTask(r.run), options...)
 }
@@ -95,12 +104,21 @@ type runner struct {
 
 // run is called by gocron once per tick, but possibly much later. ctx is canceled when the scheduler stops.
 func (r *runner) run(ctx context.Context) error {
-	ran, err := r.runTick(ctx)
-	if ran {
+	ran := false
+	err := usercode.Func{Name: "redlockgocron: a job"}.Call(func() (err error) {
+		ran, err = r.runTick(ctx)
+		return err
+	})
+	switch fault := usercode.FaultOf(err); {
+	case fault != nil && fault.Value != nil:
+		panic(fault.Value) // for the listener with which gocron recovers
+	case fault != nil:
+		return fmt.Errorf("%w: %w", gocron.ErrPanicRecovered, err)
+	case ran:
 		return err
 	}
 	if !errors.Is(err, redlock.ErrHeld) && ctx.Err() == nil { // gocron itself drops errors unless the job has a listener
-		slog.Warn("redlockgocron: this process has skipped a run", "job", r.job.Name, "err", err)
+		usercode.Logger(nil).Warn("redlockgocron: this process has skipped a run", "job", r.job.Name, "err", err)
 	}
 	return fmt.Errorf("%w: %w", ErrSkipped, err)
 }
@@ -118,13 +136,18 @@ func (r *runner) runTick(ctx context.Context) (ran bool, err error) {
 		return false, fmt.Errorf("no tick of the last %v (MaxDelay) is left to run: the run has waited too long in gocron's queue, "+
 			"or was not started by the schedule", r.job.MaxDelay)
 	}
-	options := layer.OwnLease(ctx, redlock.WithOutageWait(left))
+	options, latest := layer.OwnLease(ctx, redlock.WithOutageWait(left)), r.job.MaxDelay+lastAttemptDelay
 	if r.job.NoOutageWait {
+		latest = r.job.MaxDelay
 		options = layer.OwnLease(ctx, redlock.WithMaxWait(left), redlock.WithTTL(layer.LongestTTL(r.locker)))
 	}
 	options = append(options, redlock.WithRenewedHold(left+r.job.MaxSkew+lastAttemptTime))
 	name := r.job.Name + ":" + tick.UTC().Format(time.RFC3339Nano)
 	err = r.locker.TryDo(ctx, name, func(ctx context.Context, _ *redlock.Lease) error {
+		if late := time.Since(tick); late > latest {
+			return fmt.Errorf("the lock was acquired %v after the tick, which is over MaxDelay: the process was paused, or the lock "+
+				"servers were slow", late.Round(time.Millisecond))
+		}
 		ran = true
 		return r.job.Run(ctx, tick)
 	}, options...)

@@ -17,5 +17,7 @@
 // The wrapper does not use the Locker's hooks, so you can still set your own. Pass the original Locker to packages that
 // need one, such as leader and stampede.
 //
+// "Arguments and callbacks" in package [redlock] says what happens if an attribute function or a tracer panics.
+//
 // This package is a separate module, so that applications without it do not depend on OpenTelemetry.
 package redlockotel

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"go.opentelemetry.io/otel/codes"
+	"go.opentelemetry.io/otel/trace"
 
 	"github.com/quorumlock/quorumlock/redlock"
 )
@@ -43,8 +44,11 @@ func (l *Lease) Detach() (ticket string, err error) {
 }
 
 func (l *Lease) release(ctx context.Context, release func() error) error {
-	l.hold.end()
-	_, span := l.locker.startRelease(ctx, l.Name())
+	var span trace.Span
+	releaseOnPanic(l.Lease, func() {
+		l.hold.end()
+		_, span = l.locker.startRelease(ctx, l.Name())
+	})
 	defer span.End()
 	err := release()
 	if err != nil {

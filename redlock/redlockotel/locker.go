@@ -160,16 +160,17 @@ func (l *Locker) TryAcquireAll(ctx context.Context, names []string, opts ...redl
 }
 
 func (l *Locker) acquireAll(ctx context.Context, names []string, get func() (*redlock.Leases, error)) (*redlock.Leases, error) {
-	names = slices.Clone(names) // the caller may reuse them before the span ends
 	acquire := l.startAcquire(ctx, names...)
 	leases, err := get()
 	if err != nil {
 		acquire.failed(err)
 		return nil, err
 	}
-	acquire.succeeded(leases)
-	hold := l.startHold(leases.Context(), leases, names...)
-	context.AfterFunc(leases.Context(), hold.end)
+	releaseOnPanic(leases, func() {
+		acquire.succeeded(leases)
+		hold := l.startHold(leases.Context(), leases, names...)
+		context.AfterFunc(leases.Context(), hold.endInBackground)
+	})
 	return leases, nil
 }
 
@@ -180,8 +181,25 @@ func (l *Locker) acquire(ctx context.Context, name string, get func() (*redlock.
 		acquire.failed(err)
 		return nil, err
 	}
-	acquire.succeeded(lease)
-	return l.newLease(lease), nil
+	var traced *Lease
+	releaseOnPanic(lease, func() {
+		acquire.succeeded(lease)
+		traced = l.newLease(lease)
+	})
+	return traced, nil
+}
+
+// releaseOnPanic calls record, which runs the application's attribute function or tracer. If that panics or exits its goroutine, nobody
+// would release held, so releaseOnPanic does.
+func releaseOnPanic(held interface{ Release(context.Context) error }, record func()) {
+	returned := false
+	defer func() {
+		if !returned {
+			_ = held.Release(context.Background()) // on failure, the lock expires
+		}
+	}()
+	record()
+	returned = true
 }
 
 // start begins a span about the locks with these names. An empty name is not known yet.
@@ -196,19 +214,23 @@ func (l *Locker) startRelease(ctx context.Context, names ...string) (context.Con
 	return l.start(ctx, "redlock release", names, trace.WithSpanKind(trace.SpanKindClient))
 }
 
-// attributes returns the attributes of a measurement about the locks with these names.
-func (l *Locker) attributes(names []string, failure string) metric.MeasurementOption {
-	var set []attribute.KeyValue
-	if l.attribute != nil && !slices.Contains(names, "") {
-		var values []string
-		for _, name := range names {
-			values = append(values, l.attribute(name))
-		}
-		slices.Sort(values)
-		set = append(set, lockNames([]string{strings.Join(slices.Compact(values), ",")})...)
+// lockAttribute returns the attribute of [WithLockAttribute] for the locks with these names, if there is one.
+func (l *Locker) lockAttribute(names []string) []attribute.KeyValue {
+	if l.attribute == nil || slices.Contains(names, "") {
+		return nil
 	}
+	var values []string
+	for _, name := range names {
+		values = append(values, l.attribute(name))
+	}
+	slices.Sort(values)
+	return lockNames([]string{strings.Join(slices.Compact(values), ",")})
+}
+
+// measured returns the attributes of a measurement. lock is the result of lockAttribute.
+func measured(lock []attribute.KeyValue, failure string) metric.MeasurementOption {
 	if failure != "" {
-		set = append(set, errorType(failure))
+		lock = append(lock, errorType(failure))
 	}
-	return metric.WithAttributes(set...)
+	return metric.WithAttributes(lock...)
 }

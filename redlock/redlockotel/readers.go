@@ -78,16 +78,16 @@ func (r *reader) remove(locker *redlock.Locker) (isEmpty bool) {
 func (r *reader) stats() (redlock.Stats, bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	var all []redlock.Stats
-	for i, locker := range r.lockers {
-		if slices.Index(r.lockers, locker) == i {
-			all = append(all, locker.Stats())
+	var distinct []*redlock.Locker
+	for _, locker := range r.lockers {
+		if !slices.Contains(distinct, locker) {
+			distinct = append(distinct, locker)
 		}
 	}
-	if len(all) == 0 {
+	if len(distinct) == 0 {
 		return redlock.Stats{}, false
 	}
-	sum := layer.Total(all)
+	sum := layer.TotalOf(distinct)
 	layer.AddCounters(&sum, r.closed)
 	return sum, true
 }

@@ -11,6 +11,7 @@ import (
 	"go.opentelemetry.io/otel/codes"
 	"go.opentelemetry.io/otel/trace"
 
+	"github.com/quorumlock/quorumlock/internal/usercode"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
@@ -58,16 +59,16 @@ func (a *acquisition) failed(err error) {
 }
 
 func (a *acquisition) end(failure string) {
-	a.locker.metrics.acquire.Record(context.WithoutCancel(a.ctx), time.Since(a.began).Seconds(), a.locker.attributes(a.names, failure))
-	a.span.End()
+	defer a.span.End()
+	a.locker.metrics.acquire.Record(context.WithoutCancel(a.ctx), time.Since(a.began).Seconds(), measured(a.locker.lockAttribute(a.names), failure))
 }
 
 // lockNames returns the names of locks as an attribute. Exporters drop whole batches because of text that is not valid
-// UTF-8.
+// UTF-8. The names are copied, because spans and metrics outlive the call.
 func lockNames(names []string) []attribute.KeyValue {
 	valid := make([]string, len(names))
 	for i, name := range names {
-		valid[i] = strings.ToValidUTF8(name, "\ufffd")
+		valid[i] = strings.Clone(strings.ToValidUTF8(name, "\ufffd"))
 	}
 	switch {
 	case len(names) > 1:
@@ -144,8 +145,8 @@ func typeOf(ctx context.Context, err error) string {
 type hold struct {
 	locker *Locker
 	lease  leased
-	names  []string
-	ctx    context.Context // belongs to the span
+	lock   []attribute.KeyValue // the result of lockAttribute
+	ctx    context.Context      // belongs to the span
 	span   trace.Span
 	began  time.Time
 	once   sync.Once
@@ -153,12 +154,13 @@ type hold struct {
 
 // startHold starts the span of a lease. Its context is a child of ctx. It ends with end, or when the lease is lost.
 func (l *Locker) startHold(ctx context.Context, lease leased, names ...string) *hold {
+	lock := l.lockAttribute(names)
 	ctx, span := l.start(ctx, "redlock hold", names, trace.WithAttributes(tokens(lease)...))
-	h := &hold{locker: l, lease: lease, names: names, ctx: ctx, span: span, began: time.Now()}
+	h := &hold{locker: l, lease: lease, lock: lock, ctx: ctx, span: span, began: time.Now()}
 	context.AfterFunc(lease.Context(), func() {
 		cause := context.Cause(lease.Context()) // also that of WithParent, which does not end the lease
 		if errors.Is(cause, redlock.ErrLost) || errors.Is(cause, redlock.ErrClosed) {
-			h.end()
+			h.endInBackground()
 		}
 	})
 	return h
@@ -173,9 +175,14 @@ func (h *hold) end() {
 			h.span.SetAttributes(errorType(failure))
 			h.span.SetStatus(codes.Error, "the lock was lost")
 		}
-		h.locker.metrics.hold.Record(context.WithoutCancel(h.ctx), time.Since(h.began).Seconds(), h.locker.attributes(h.names, failure))
+		h.locker.metrics.hold.Record(context.WithoutCancel(h.ctx), time.Since(h.began).Seconds(), measured(h.lock, failure))
 		h.span.End()
 	})
+}
+
+// endInBackground is end for a goroutine that no caller waits for.
+func (h *hold) endInBackground() {
+	usercode.Func{Name: "redlockotel: a tracer or meter"}.Notify(h.end)
 }
 
 func (h *hold) wasLost() bool {

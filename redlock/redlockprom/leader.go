@@ -12,6 +12,9 @@ import (
 
 // AddElector exports whether this process is the leader of the elector's role, and whether the elector is healthy.
 func (m *Metrics) AddElector(elector *leader.Elector) {
+	if isMissing("AddElector", elector) {
+		return
+	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.electors[text(elector.Role())] = elector

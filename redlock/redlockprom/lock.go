@@ -14,6 +14,9 @@ import (
 // redlock_lock_available and redlock_lock_spare_servers describe the Locker that is worst off. A node that several Lockers use
 // is reported once.
 func (m *Metrics) AddLocker(locker *redlock.Locker) {
+	if isMissing("AddLocker", locker) {
+		return
+	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if !slices.Contains(m.lockers, locker) {
@@ -101,11 +104,7 @@ func (m *Metrics) collectLockers(metrics chan<- prometheus.Metric) {
 	if len(lockers) == 0 {
 		return
 	}
-	var all []redlock.Stats
-	for _, locker := range lockers {
-		all = append(all, locker.Stats())
-	}
-	s := layer.Total(all)
+	s := layer.TotalOf(lockers)
 	collect(metrics, lockerGauges, s)
 	for reason, missed := range map[string]uint64{
 		"held": s.MissedHeld, "split": s.MissedSplit, "no_quorum": s.MissedNoQuorum, "slow": s.MissedSlow, "quarantined": s.MissedQuarantined,

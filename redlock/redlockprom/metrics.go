@@ -1,7 +1,10 @@
 package redlockprom
 
 import (
+	"fmt"
+	"log/slog"
 	"strconv"
+	"strings"
 	"sync"
 	"unicode/utf8"
 
@@ -127,7 +130,15 @@ func text(name string) string {
 	if !utf8.ValidString(name) {
 		return strconv.Quote(name)
 	}
-	return name
+	return strings.Clone(name) // a label outlives the call
+}
+
+// isMissing logs a warning if the argument of a method is nil. The method has no error to return, and a scrape must not crash.
+func isMissing[T any](method string, argument *T) bool {
+	if argument == nil {
+		slog.Warn(fmt.Sprintf("redlockprom: %s was called with a nil %T, so its metrics are missing", method, argument))
+	}
+	return argument == nil
 }
 
 // seconds are the bounds of all histograms of times, from a millisecond to over an hour.

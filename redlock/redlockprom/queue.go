@@ -86,6 +86,9 @@ func (e taskEvents) vectors() []prometheus.Collector {
 // AddQueue exports the length of a queue, and the state of its dead letters and consumer groups. Each scrape queries the
 // queue's Redis server. The values describe the whole queue, so it is enough if one process exports them.
 func (m *Metrics) AddQueue(queue string, inspector *taskqueue.Inspector) {
+	if isMissing("AddQueue", inspector) {
+		return
+	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.queues[text(queue)] = inspector
