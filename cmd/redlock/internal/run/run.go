@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/child"
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/cli"
 	"github.com/quorumlock/quorumlock/cmd/redlock/internal/connect"
@@ -86,20 +87,24 @@ func (c Command) run(env *cli.Env, signals *child.Signals, log *runLog) error {
 	if 0 < c.MinHold && c.MinHold <= c.OutageWait {
 		slog.Warn(fmt.Sprintf("redlock: --min-hold %v is not longer than --outage-wait %v, so a machine that has waited can repeat the job", c.MinHold, c.OutageWait))
 	}
-	started := time.Now()
+	started, asGiven := clock.System().Now(), c // this clock also counts a suspension of the machine
 	locker, err := c.open(env.Ctx, signals)
 	if err != nil {
 		return err
 	}
 	defer locker.Close()  //nolint:errcheck // c.release has already reported any failure to release the lock
 	if c.OutageWait > 0 { // connecting counts, so that --min-hold needs no allowance for it
-		c.OutageWait = max(c.OutageWait-time.Since(started), time.Nanosecond)
+		c.OutageWait = max(c.OutageWait-clock.System().Now().Sub(started), time.Nanosecond)
 	}
 	lease, err := c.acquire(env.Ctx, locker, signals, log)
 	if err != nil {
 		return err
 	}
 	defer lease.Release(context.Background()) //nolint:errcheck // only has an effect after a panic; c.release is the normal path
+	if err := asGiven.checkLateness(clock.System().Now().Sub(started)); err != nil {
+		c.release(lease, log)
+		return err
+	}
 	ran, err := c.execute(env, path, lease, signals, log)
 	c.release(lease, log)
 	if log.lossReported && c.OnLost == onLostKill {
