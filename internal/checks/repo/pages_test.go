@@ -203,7 +203,7 @@ func TestTroubleshooting_QuotesRealMessages(t *testing.T) {
 func productTexts(t *testing.T) string {
 	t.Helper()
 	var texts strings.Builder
-	for _, folder := range []string{"quorum", "redlock", "internal/advice"} {
+	for _, folder := range []string{"quorum", "redlock", "internal/advice", "internal/usercode"} {
 		err := filepath.WalkDir(folder, func(path string, _ fs.DirEntry, err error) error {
 			if err == nil && filepath.Ext(path) == ".go" && !strings.Contains(path, "test") {
 				writeLiterals(&texts, []byte(doctest.Read(t, path)))
