@@ -24,8 +24,9 @@ import (
 // The Time of a lease's event is never before the Time of its previous event, even if the wall clock is set back.
 //
 // A hook may use the Locker and the lease, but must not close the Locker. If Acquired or Resumed panics in the caller's goroutine,
-// the new lease is released. For the leases of a cache or a gateway, and at the end of a [WithRenewedHold], all hooks run in the
-// background, and are awaited for at most 100 ms. See also "Arguments and callbacks" in the package documentation.
+// the new lease is released. For the leases of a cache or a gateway, and at the end of a [WithRenewedHold], the hooks that would run
+// in the caller's goroutine run in the background too, and are awaited for at most 100 ms. Each of these calls that blocks keeps a
+// goroutine. See also "Arguments and callbacks" in the package documentation.
 //
 // Whichever hooks are set, the Locker logs a warning while no lock can be acquired, and when a node goes into quarantine: once a
 // minute for each cause, to the logger of [LogHooks] or else to the default logger of package slog.

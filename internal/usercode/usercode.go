@@ -17,6 +17,8 @@ type Func struct {
 	Name string
 	// Log receives the faults. If it is nil, the default logger of package slog is used.
 	Log *slog.Logger
+	// Later, if set, gets the call that logs a fault, for a goroutine that must not wait for the logger.
+	Later func(log func())
 }
 
 // A Fault is the error of a function that has panicked or exited its goroutine.
@@ -46,9 +48,18 @@ func (u Func) Run(f func() error, done func(error)) {
 	run(f, func(err error) {
 		done(err) // first, because the logger may block
 		if fault := FaultOf(err); fault != nil {
-			Logger(u.Log).Error(u.Name+" has panicked or exited its goroutine", fault.attributes()...)
+			u.log(fault)
 		}
 	})
+}
+
+func (u Func) log(fault *Fault) {
+	write := func() { Logger(u.Log).Error(u.Name+" has panicked or exited its goroutine", fault.attributes()...) }
+	if u.Later == nil {
+		write()
+		return
+	}
+	u.Later(write)
 }
 
 // Call is Run in a goroutine of its own, so that it also returns after runtime.Goexit.

@@ -188,5 +188,6 @@ func WithLogger(log *slog.Logger) Option { return option(func(c *config) { c.log
 // WithBuild sets the application's version and mode, such as "embedded", which INFO reports. Default: version "unknown",
 // and no mode.
 func WithBuild(version, mode string) Option {
-	return option(func(c *config) { c.version, c.mode = strings.Clone(version), strings.Clone(mode) })
+	version, mode = strings.Clone(version), strings.Clone(mode)
+	return option(func(c *config) { c.version, c.mode = version, mode })
 }

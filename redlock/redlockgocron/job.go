@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 	"time"
@@ -58,8 +59,8 @@ const (
 // gocron.Locker for this job. The Locker's defaults WithMinHold, WithRenewedHold, WithMaxHold, WithMinValidity and WithoutRenewal
 // do not apply to the job. To limit a run, set a timeout in [Job.Run].
 //
-// A panic in Run is logged, and fails that run with [gocron.ErrPanicRecovered]. To be notified, pass gocron.AfterJobRunsWithPanic in
-// options: such a listener among the scheduler's global job options does not apply.
+// A panic in Run is logged, and fails that run with [gocron.ErrPanicRecovered]. The listener gocron.AfterJobRunsWithPanic
+// is called after a panic, but not after runtime.Goexit.
 //
 // Errors: [*redlock.ConfigError]; the errors of the scheduler's NewJob, for example for an invalid cron expression.
 func NewJob(scheduler gocron.Scheduler, locker *redlock.Locker, job Job, options ...gocron.JobOption) (gocron.Job, error) {
@@ -70,10 +71,22 @@ func NewJob(scheduler gocron.Scheduler, locker *redlock.Locker, job Job, options
 	job.MaxSkew = cmp.Or(job.MaxSkew, defaultMaxSkew)
 	job.Name, job.Schedule = strings.Clone(job.Name), strings.Clone(job.Schedule)
 	r := &runner{job: job, locker: locker, ticks: newTickList(job.MaxDelay, job.MaxSkew)}
-	recovers := gocron.AfterJobRunsWithPanic(func(uuid.UUID, string, any) {}) // gocron recovers only for a job that has this listener
-	options = slices.Concat([]gocron.JobOption{gocron.WithName(job.Name), gocron.WithEventListeners(recovers)}, options,
+	// gocron recovers only for a job that has this listener.
+	recovers := gocron.WithEventListeners(gocron.AfterJobRunsWithPanic(func(uuid.UUID, string, any) {}))
+	options = slices.Concat([]gocron.JobOption{gocron.WithName(job.Name), unlessListenerIsSet(recovers)}, options,
 		[]gocron.JobOption{gocron.WithCronImplementation(r.ticks), gocron.WithDisabledDistributedJobLocker(true)})
 	return scheduler.NewJob(gocron.CronJob(job.Schedule, true), gocron.NewTask(r.run), options...)
+}
+
+// unlessListenerIsSet returns an option that applies option unless the scheduler's global job options have set a listener for panics.
+// gocron exports no way to ask for that, so this reads its field. If a version of gocron lacks the field, option always applies.
+func unlessListenerIsSet[J any](option func(*J, time.Time) error) func(*J, time.Time) error {
+	return func(job *J, now time.Time) error {
+		if listener := reflect.ValueOf(job).Elem().FieldByName("afterJobRunsWithPanic"); listener.IsValid() && !listener.IsZero() {
+			return nil
+		}
+		return option(job, now)
+	}
 }
 
 func (j Job) validate(scheduler gocron.Scheduler, locker *redlock.Locker) error {

@@ -54,19 +54,27 @@ func TestNewJob_FaultOfRunFailsOneTick(t *testing.T) {
 	}
 }
 
-func TestNewJob_PanicReachesListenerOfJob(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var j journal
-		noticetest.Capture(t)
-		job, values := j.job("a", "5 0 * * * *", 0), make(chan any, 1)
-		job.Run = func(context.Context, time.Time) error { return usertest.Panic.Commit() }
-		listener := gocron.AfterJobRunsWithPanic(func(_ uuid.UUID, _ string, value any) { values <- value })
-		j.add(t, newScheduler(t), redlocktest.New(t).Locker, job, gocron.WithEventListeners(listener))
-		time.Sleep(time.Minute)
-		if len(values) == 0 || <-values != usertest.PanicValue {
-			t.Error("the listener has not got the value of the panic")
-		}
-	})
+func TestNewJob_PanicReachesListener(t *testing.T) {
+	for name, global := range map[string]bool{"of the job": false, "of the scheduler": true} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var j journal
+				noticetest.Capture(t)
+				job, values := j.job("a", "5 0 * * * *", 0), make(chan any, 1)
+				job.Run = func(context.Context, time.Time) error { return usertest.Panic.Commit() }
+				listener := gocron.WithEventListeners(gocron.AfterJobRunsWithPanic(func(_ uuid.UUID, _ string, value any) { values <- value }))
+				if global {
+					j.add(t, newScheduler(t, gocron.WithGlobalJobOptions(listener)), redlocktest.New(t).Locker, job)
+				} else {
+					j.add(t, newScheduler(t), redlocktest.New(t).Locker, job, listener)
+				}
+				time.Sleep(time.Minute)
+				if len(values) == 0 || <-values != usertest.PanicValue {
+					t.Error("the listener has not got the value of the panic")
+				}
+			})
+		})
+	}
 }
 
 // The hook stands for a freeze between the check of the lateness and the start of the work.

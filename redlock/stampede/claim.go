@@ -39,7 +39,7 @@ type Claim[V any] struct {
 	cancel context.CancelCauseFunc
 	// unwatch stops propagating the loss of the lease to ctx. It is nil if the load does not depend on a lease.
 	unwatch func() bool
-	// unbind keeps the end of ctx from stopping the renewal of the lease. It is nil if there is no lease.
+	// unbind cancels the AfterFunc that stops renewing the lease. It is nil if there is no lease.
 	unbind func() bool
 	// renewing is true while a renewal is in flight. It is guarded by renewer.mu.
 	renewing bool

@@ -99,6 +99,10 @@ func (c *Cache[V]) load(ctx context.Context, t task[V], l *Load) (v V, err error
 
 // runLoader calls load as await does. scope says what is being loaded.
 func runLoader[V, R any](ctx context.Context, c *Cache[V], scope loadScope, load func(context.Context) (R, error)) (R, error) {
+	if deadline, has := ctx.Deadline(); has && time.Until(deadline) <= 0 { // after a freeze, another process may be loading the key
+		var none R
+		return none, errLoadTimeout
+	}
 	ended := new(atomic.Bool)
 	loaderCtx := c.withScope(ctx, ended, scope)
 	return await(ctx, &c.wg, usercode.Func{Name: "stampede: a loader", Log: c.cfg.log}, func() (R, error) {

@@ -18,7 +18,8 @@ type waiter[V any] struct {
 	listener *listener
 	// emptyPolls counts consecutive reads that found neither a usable value nor a claim by a loader.
 	emptyPolls int
-	// caughtUp is a time before which the next message was not published: that of the latest poll, unless the process has stalled.
+	// caughtUp is the earliest time at which an unread message can have been published: that of the latest poll, unless the
+	// process has stalled.
 	caughtUp clock.Instant
 	// announced is true once the waiter has received a message.
 	announced bool

@@ -33,7 +33,8 @@ type Hooks struct {
 	Deleted func(DeletedEvent)
 	// Released is called when a task was returned to the queue, for one of these reasons: the Consumer is stopping; all
 	// workers are busy with slow tasks; the Consumer already has a task that may kill its process (see [WithMaxDeliveries]);
-	// the Consumer has no handler for the task's kind or cannot decode the task; or the Handler returned [Later].
+	// the task's visibility timeout ran out before a worker started it; the Consumer has no handler for the task's kind or cannot
+	// decode the task; or the Handler returned [Later].
 	Released func(ReleasedEvent)
 	// Error is called when a command failed. The command is retried. Error is also called, with Op set to "name", while
 	// another live process has a consumer of the same name ([WithName]). Without this hook, the default logger of package

@@ -28,6 +28,8 @@ type job struct {
 	size int
 	// suspect is true if the task may be crashing its consumers; see suspectDeliveries.
 	suspect bool
+	// logLater queues a log call, so that a blocked logger cannot keep the job running. The worker sets it.
+	logLater func(log func())
 
 	// The fields below are guarded by jobTable.mu.
 	phase phase

@@ -45,7 +45,8 @@ func (e *engine) runJob(tasks context.Context, j *job) {
 		return
 	}
 	started := time.Now()
-	usercode.Func{Name: "taskqueue: a handler"}.Run(func() error { return e.callHandler(ctx, j) }, func(err error) {
+	j.logLater = e.hooks.add
+	usercode.Func{Name: "taskqueue: a handler", Later: j.logLater}.Run(func() error { return e.callHandler(ctx, j) }, func(err error) {
 		if fault := usercode.FaultOf(err); fault != nil {
 			err = &PanicError{Value: fault.Value, Stack: fault.Stack}
 		}

@@ -10,7 +10,6 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/quorumlock/quorumlock/internal/usercode"
 	"github.com/quorumlock/quorumlock/redlock/internal/layer"
 	"github.com/quorumlock/quorumlock/redlock/internal/redisscript"
 	"github.com/quorumlock/quorumlock/redlock/leader"
@@ -145,7 +144,7 @@ func NewMaintainer(client redis.UniversalClient, queue string, elector *leader.E
 //
 // The terms have fencing tokens even if the Locker's default is redlock.WithoutToken. Errors are those of [leader.Elector.Run], and a
 // [*ConfigError] if that option was passed to [leader.WithLease]. A leader whose client is closed stops as if ctx were canceled with the
-// cause [redis.ErrClosed].
+// cause [redis.ErrClosed]. If a [Schedule] or the function of [WithCron] panics on the leader, Run panics with that value.
 func (m *Maintainer) Run(ctx context.Context) error {
 	if m.elector == nil {
 		return configError(errors.New("the elector is nil"))
@@ -156,7 +155,7 @@ func (m *Maintainer) Run(ctx context.Context) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	var background sync.WaitGroup
 	background.Go(func() { m.watchLeader(ctx) })
-	background.Go(func() { usercode.Func{Name: "taskqueue: a Schedule"}.Notify(func() { m.watchSchedules(ctx) }) })
+	background.Go(func() { m.watchSchedules(ctx) })
 	defer background.Wait()
 	defer stop(nil)
 	err := m.elector.Run(layer.RequireToken(ctx), func(term context.Context, t leader.Term) error {

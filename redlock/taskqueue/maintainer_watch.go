@@ -11,6 +11,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/internal/usercode"
 	"github.com/quorumlock/quorumlock/redlock/internal/notice"
 	"github.com/quorumlock/quorumlock/redlock/internal/redisscript"
 )
@@ -49,7 +50,7 @@ func (m *Maintainer) watchSchedules(ctx context.Context) {
 	interval := min(max(5*m.cfg.tick, time.Second), 5*time.Second)
 	digests, warnings := make([]string, len(m.cfg.crons)), make([]notice.Notice, len(m.cfg.crons))
 	for i, c := range m.cfg.crons {
-		digests[i] = digest(c.schedule)
+		usercode.Func{Name: "taskqueue: a Schedule"}.Notify(func() { digests[i] = digest(c.schedule) })
 	}
 	for previous := ""; clock.Sleep(ctx, interval) == nil; {
 		if _, leads := m.elector.Term(); leads {
@@ -60,7 +61,7 @@ func (m *Maintainer) watchSchedules(ctx context.Context) {
 		settled := token != "" && token == previous
 		previous = token
 		for i, record := range records {
-			if !settled || record == token+" "+digests[i] || !warnings[i].Due() {
+			if !settled || digests[i] == "" || record == token+" "+digests[i] || !warnings[i].Due() {
 				continue
 			}
 			if leader, err := m.elector.Leader(ctx); err == nil && !leader.Self {

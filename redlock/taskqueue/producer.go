@@ -74,6 +74,7 @@ func Delay(d time.Duration) PublishOption {
 // event that must be published once, such as one order, and [UniqueUntilStarted] or [Unique] for work that may be requested
 // again. Default: no deduplication.
 func Dedupe(key string, ttl time.Duration) PublishOption {
+	key = strings.Clone(key)
 	return func(p *publishConfig) { p.key, p.ttl, p.hasDedupe = key, ttl, true }
 }
 
@@ -92,6 +93,7 @@ func Dedupe(key string, ttl time.Duration) PublishOption {
 // Unique also works if a worker of an earlier version, or [Queue.Ack], ends the task. Neither frees the key, so the next
 // Publish with the key has to search the queue, which takes time in proportion to its length. Default: no uniqueness key.
 func Unique(key string) PublishOption {
+	key = strings.Clone(key)
 	return func(p *publishConfig) { p.unique, p.untilStarted = &key, false }
 }
 
@@ -112,6 +114,7 @@ func Unique(key string) PublishOption {
 // UniqueUntilStarted. If one call has both options, the last one applies. Like Unique, the option does not make it safe to
 // repeat Publish after an [ErrUnknown]. Default: no uniqueness key.
 func UniqueUntilStarted(key string) PublishOption {
+	key = strings.Clone(key)
 	return func(p *publishConfig) { p.unique, p.untilStarted = &key, true }
 }
 
@@ -149,6 +152,7 @@ func UniqueUntilStarted(key string) PublishOption {
 // Maintainer, that failure also blocks other delayed tasks. If a queue has tasks with an ordering or uniqueness key, all its
 // clients need access to the key tq:{Q}:turns; otherwise none does.
 func OneAtATime(key string) PublishOption {
+	key = strings.Clone(key)
 	return func(p *publishConfig) { p.orderKey = &key }
 }
 
@@ -159,6 +163,7 @@ func MaxRetries(n int) PublishOption {
 
 // Header adds a header that the Handler can read. The option can be given several times. Default: no headers.
 func Header(name, value string) PublishOption {
+	name, value = strings.Clone(name), strings.Clone(value)
 	return func(p *publishConfig) {
 		if p.headers == nil {
 			p.headers = make(map[string]string)

@@ -154,7 +154,7 @@ func decode[T any](codec Codec[T], j *job) (task Task[T], err error) {
 		return task, &decodeError{errNoPayload}
 	}
 	var value T
-	userCodec.Run(func() (err error) {
+	usercode.Func{Name: userCodec.Name, Later: j.logLater}.Run(func() (err error) {
 		value, err = codec.Unmarshal([]byte(payload))
 		return err
 	}, func(result error) { err = result })

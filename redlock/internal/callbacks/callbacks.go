@@ -124,6 +124,8 @@ type Group struct {
 
 	mu      sync.Mutex
 	running int
+	// warned is true once isFull has logged its warning.
+	warned bool
 	// idle is closed when running drops to 0. It is nil while no goroutine is in Wait.
 	idle chan struct{}
 }
@@ -131,6 +133,9 @@ type Group struct {
 // Patience is how long the library waits for a hook that runs in another goroutine. It is long enough that a quick hook has seen an
 // event before the library goes on, and short enough that a slow hook holds nothing up.
 const Patience = 100 * time.Millisecond
+
+// maxGoroutines is the size of a group from which Hook drops events. Each call of a hook that blocks keeps a goroutine.
+const maxGoroutines = 10_000
 
 // Call calls f in a goroutine of the group, and waits for it, but no longer than [Patience].
 func (g *Group) Call(f func()) {
@@ -142,12 +147,32 @@ func (g *Group) Call(f func()) {
 	await(ended, Patience)
 }
 
-// Hook returns a function that calls hook as [Group.Call] does, or nil if hook is nil.
+// Hook returns a function that calls hook as [Group.Call] does, or nil if hook is nil. The function drops its event if the group
+// is full.
 func Hook[E any](g *Group, hook func(E)) func(E) {
 	if hook == nil {
 		return nil
 	}
-	return func(event E) { g.Call(func() { hook(event) }) }
+	return func(event E) {
+		if !g.isFull() {
+			g.Call(func() { hook(event) })
+		}
+	}
+}
+
+// isFull reports whether the group has maxGoroutines goroutines, and logs a warning the first time.
+func (g *Group) isFull() bool {
+	g.mu.Lock()
+	full := g.running >= maxGoroutines
+	warn := full && !g.warned
+	g.warned = g.warned || full
+	g.mu.Unlock()
+	if warn {
+		g.Go(func() {
+			usercode.Logger(g.Log).Warn("redlock: so many calls of hooks have not returned that events are dropped", "calls", maxGoroutines)
+		})
+	}
+	return full
 }
 
 // run calls f in the current goroutine.

@@ -124,7 +124,7 @@ func TestFreeze_ConsumerStartsNoTaskThatItHasLost(t *testing.T) {
 	frozen.consume(func(_ context.Context, task taskqueue.Task[string]) error {
 		if task.Payload == "the payload" {
 			starts.Add(1)
-		} else {
+		} else if len(over) == 0 { // the task may be delivered again
 			over <- struct{}{}
 		}
 		return nil
