@@ -32,6 +32,8 @@ type Check struct {
 	Working int
 	// Duplicates is the number of responsive replicas that are not counted, because another one has the same address.
 	Duplicates int
+	// Silent is the number of online replicas that have shown no sign of life for several seconds.
+	Silent int
 }
 
 // Needed returns how many replicas make a majority of the group together with its primary. Two primaries can then never both
@@ -55,6 +57,19 @@ func (c Check) Refusal(declared int) error {
 		return &ReplicasError{Problem: TooManyOnline, Have: c.Listed(), Want: declared}
 	case c.LacksReplicas():
 		return c.TooFewOnline()
+	}
+	return nil
+}
+
+// RefusalOf returns why an operation that needs replicas is not worth sending, or nil. An acquisition does not wait for silent
+// replicas: its key would block other clients meanwhile, and its WAIT the renewals. Other operations do wait, because a lease is at
+// stake, and the replicas may be back in time.
+func (c Check) RefusalOf(kind quorum.Kind, declared int) error {
+	if err := c.Refusal(declared); err != nil {
+		return err
+	}
+	if (kind == quorum.Acquire || kind == quorum.HandOver) && c.Online-c.Silent < c.Needed {
+		return &ReplicasError{Problem: TooFewConfirmed, Want: c.Needed}
 	}
 	return nil
 }

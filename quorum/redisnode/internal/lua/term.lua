@@ -28,8 +28,8 @@
 --          nothing, so that a diagnostic tool cannot start a quarantine, or deny the role of heir with a wrong number of
 --          replicas. On a new node, an observer starts the first term, so that its quarantine passes before clients arrive
 --
--- Returns {id, needed, online, members, working, cause, pending, avoidable, repeats, duplicates, latest}, or the error
--- READONLY on a replica:
+-- Returns {id, needed, online, members, working, cause, pending, avoidable, repeats, duplicates, latest, silent}, or the
+-- error READONLY on a replica:
 --   id         the ID
 --   needed     how many replicas must confirm a batch
 --   online     how many replicas are online
@@ -42,6 +42,7 @@
 --   repeats    how many terms in a row have begun with the latest event, each within REPEAT_WINDOW of the next and the last one of now
 --   duplicates how many responsive replicas are not counted, because another one has the same address
 --   latest     the event that began the latest term, if that differs from cause; otherwise 0
+--   silent     how many of the online replicas have shown no sign of life for several seconds
 --
 -- Fields of KEYS[1], which clients with a plain URL ignore:
 --   primary  run_id of the process that wrote these fields; empty while more replicas are online than are declared
@@ -270,4 +271,4 @@ if alone and declared == 1 then
   id, needed = replid .. ' ' .. evicted .. ' alone', 0
 end
 return {id, needed, online, members, working, cause, pending and (keepsCause and cause or pending) or 0, avoidable and 1 or 0,
-  cause ~= 0 and repeats or 0, duplicates, cause ~= 0 and latest ~= cause and latest or 0}
+  cause ~= 0 and repeats or 0, duplicates, cause ~= 0 and latest ~= cause and latest or 0, online - heard}

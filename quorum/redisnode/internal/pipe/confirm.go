@@ -53,7 +53,7 @@ func (g *group) admit(p *Pipe, r *request) error {
 	if p.link == nil || !needs.Of(&r.op).Replicas {
 		return nil
 	}
-	err := p.link.term.Refusal(g.replicas)
+	err := p.link.term.RefusalOf(r.op.Kind, g.replicas)
 	if err != nil {
 		p.rediscover(p.link, err)
 		select {

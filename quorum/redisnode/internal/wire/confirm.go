@@ -96,6 +96,7 @@ const (
 	termRepeats
 	termDuplicates
 	termLatest
+	termSilent
 	termNumbers
 )
 
@@ -111,6 +112,6 @@ func (r StateReply) Check() (terms.Check, error) {
 			Repeats: int(n[termRepeats]), RestartedBy: quorum.TermCause(n[termLatest]),
 		},
 		Needed: int(n[termNeeded]), Online: int(n[termOnline]), Members: int(n[termMembers]), Working: int(n[termWorking]),
-		Duplicates: int(n[termDuplicates]),
+		Duplicates: int(n[termDuplicates]), Silent: int(n[termSilent]),
 	}, nil
 }
