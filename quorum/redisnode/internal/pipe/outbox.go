@@ -456,6 +456,12 @@ func (o *outbox) takeWaiting() []*request {
 	return slices.DeleteFunc(list, func(r *request) bool { return r.settled })
 }
 
+// dropSettled removes the requests that have failed while they waited. next skips them too, but it is not called for as long as
+// the node has no connection.
+func (o *outbox) dropSettled() {
+	o.waiting = slices.DeleteFunc(o.waiting, func(r *request) bool { return r.settled })
+}
+
 // overdue returns the unsettled requests whose deadline has passed, and the earliest deadline of the remaining requests, or
 // zero if none remain. The deadlines of requests in flight are extended by grace. The caller must fail the overdue
 // requests, which ensures that the unsent ones are never sent.

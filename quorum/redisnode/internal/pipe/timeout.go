@@ -80,6 +80,7 @@ func (p *Pipe) takeLate(now time.Time) []*request {
 	for _, r := range late {
 		r.fail(failures.of(r))
 	}
+	p.box.dropSettled()
 	return late
 }
 
