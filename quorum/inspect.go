@@ -170,6 +170,7 @@ func (e *Engine) planPeek(keys []string) (ops []Op, order []int, healthy int) {
 // peek sends ops to each of nodes concurrently, in chunks of keysPerPeek, and waits for at most wait per chunk. It returns
 // the replies of the nodes that have answered every operation, in the order of nodes. If there are none, the error says
 // why. timeout bounds each request, which continues in the background after peek has stopped waiting. For enough, see gather.
+// Like a round, peek skips suspended nodes unless the others are too few for a quorum.
 func (e *Engine) peek(
 	ctx context.Context, nodes []int, ops []Op, timeout, wait time.Duration, enough func(i int, ans Answer) bool,
 ) (complete [][]Answer, err error) {
@@ -182,17 +183,22 @@ func (e *Engine) peek(
 		return nil, ContextError(ctx)
 	}
 	replies := make([][]Answer, len(e.peers)) // replies[i] may be read only if gather has received node i's outcome
+	now := e.clock.Now()
+	force := e.tooFewHealthy(now)
 	outcomes, err := e.gather(ctx, func(deliver func(int, Answer)) {
 		for i, p := range e.peers {
-			if !slices.Contains(nodes, i) {
+			switch {
+			case !slices.Contains(nodes, i):
 				deliver(i, Answer{})
-				continue
+			case !force && !p.health.AllowsOptional(now):
+				deliver(i, Answer{Err: p.suspendedError()})
+			default:
+				e.spawn(func() {
+					var outcome Answer
+					replies[i], outcome = p.sendChunks(ops, timeout)
+					deliver(i, outcome)
+				})
 			}
-			e.spawn(func() {
-				var outcome Answer
-				replies[i], outcome = p.sendChunks(ops, timeout)
-				deliver(i, outcome)
-			})
 		}
 	}, enough, briefly)
 	var failed error
