@@ -87,8 +87,8 @@ type MissError struct {
 	// Contended is true if an acquire has failed with the Reason InQuarantine, although enough nodes vote: some of them hold
 	// another value. Such an attempt is a split vote.
 	Contended bool
-	// Undecided is true if an attempt with Terms.Yield has given up early, or was refused because of an earlier attempt that had.
-	// The other fields then prove nothing. Retry with this error as Terms.Yielded.
+	// Undecided is true if an attempt with Terms.Yield has given up early. The other fields then describe only the nodes that had
+	// replied. Retry with this error as Terms.Yielded.
 	Undecided bool
 	// Readers is true if a node refused with [SharedValue]: the key has readers there, or is reserved for a writer.
 	Readers bool

@@ -213,12 +213,19 @@ func (e *Engine) peek(
 }
 
 // sendChunks sends ops to the node one chunk at a time, and stops after a chunk in which an operation has failed. outcome
-// is the first failed reply, or the last reply if none has failed.
+// is the first failed reply, or the last reply if none has failed. A key that may only hold debris is reported as free.
 func (p *peer) sendChunks(ops []Op, timeout time.Duration) (replies []Answer, outcome Answer) {
 	for chunk := range slices.Chunk(ops, keysPerPeek) {
-		for _, outcome = range p.sendBatch(chunk, timeout) {
-			if !outcome.Answered() {
+		var debris []debrisView
+		for _, op := range chunk {
+			debris = append(debris, p.debris.under(op.Key)...)
+		}
+		for i, ans := range p.sendBatch(chunk, timeout) {
+			if outcome = ans; !outcome.Answered() {
 				return nil, outcome
+			}
+			if slices.ContainsFunc(debris, func(v debrisView) bool { return v.entry.key == chunk[i].Key && v.entry.mayCause(ans) }) {
+				outcome.Verdict, outcome.Holder, outcome.Remaining = Free, "", 0
 			}
 			replies = append(replies, outcome)
 		}

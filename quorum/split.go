@@ -24,8 +24,8 @@ const yieldsToReaders = liveness.StallRequests / 2
 type splitHistory struct {
 	// rivals are the competing values that these attempts have met.
 	rivals []string
-	// own are the values of these attempts, which a slow node may still have.
-	own []string
+	// yields is the number of these attempts.
+	yields int
 }
 
 // acquirePatience returns how long the acquire round r waits for the nodes in missing.
@@ -50,7 +50,7 @@ func (r *round) acquirePatience(ctx context.Context, missing []*peer) liveness.P
 func (c *Claim) rivalsRemain(ctx context.Context, others []Answer, refused []int) bool {
 	earlier := c.params.Yielded.history()
 	isNew := func(ans Answer) bool {
-		return ans.Holder == SharedValue && len(earlier.own) < yieldsToReaders || !slices.Contains(earlier.rivals, ans.Holder)
+		return ans.Holder == SharedValue && earlier.yields < yieldsToReaders || !slices.Contains(earlier.rivals, ans.Holder)
 	}
 	if slices.ContainsFunc(others, isNew) {
 		return false
@@ -67,20 +67,13 @@ func (c *Claim) rivalsRemain(ctx context.Context, others []Answer, refused []int
 	return !changed
 }
 
-// noteYield sets failure.Undecided if the acquire round r has given up on a node that is not down, or if a value of an attempt
-// that had yielded was in its way. Without Terms.Yield, only the second case applies, and only once in a row, so that the
-// caller's retries end.
+// noteYield sets failure.Undecided if the acquire round r has given up on a node that is not down.
 func (r *round) noteYield(failure *MissError) {
-	c := r.claim
-	earlier := c.params.Yielded.history()
-	isOwn := func(ans Answer) bool { return slices.Contains(earlier.own, ans.Holder) }
-	if yielded := c.params.Yield && r.gaveUp; !yielded && !slices.ContainsFunc(r.votes.others, isOwn) {
+	if !r.claim.params.Yield || !r.gaveUp {
 		return
 	}
-	next := &splitHistory{rivals: slices.Clone(earlier.rivals)}
-	if c.params.Yield {
-		next.own = append(slices.Clone(earlier.own), c.value)
-	}
+	earlier := r.claim.params.Yielded.history()
+	next := &splitHistory{rivals: slices.Clone(earlier.rivals), yields: earlier.yields + 1}
 	for _, ans := range r.votes.others {
 		next.rivals = append(next.rivals, ans.Holder)
 	}

@@ -28,7 +28,12 @@ type undo struct {
 	list *List
 	// takeOver, if not nil, is the claim whose takeover the node has missed; see Claim.missedSwap.
 	takeOver *Claim
+	// debris is the value's entry in the node's debris. It is nil if the undo keeps the key.
+	debris *debris
 }
+
+// isUrgent reports whether an acquire waits for the undo, which is then sent before notBefore.
+func (u undo) isUrgent() bool { return u.debris != nil && u.debris.urgent.Load() }
 
 const (
 	undoBatch      = 64
@@ -75,6 +80,7 @@ func (p *peer) undoLater(u undo) {
 	defer p.mu.Unlock()
 	q := &p.undos
 	if len(q.pending) >= undoLimit {
+		p.debris.update(q.pending[0].debris, false, false)
 		q.pending[0] = undo{}
 		q.pending = q.pending[1:] // slices.Delete would copy the whole queue while mu is held
 	}
@@ -113,14 +119,12 @@ func (p *peer) dueUndos(now clock.Instant, closing bool) (due []undo, next clock
 	defer p.mu.Unlock()
 	q := &p.undos
 	next = clock.Forever
-	if p.aborted.Load() {
-		q.pending = nil
-	}
-	keep := q.pending[:0]
+	keep, aborted := q.pending[:0], p.aborted.Load()
 	for _, u := range q.pending {
 		switch {
-		case closing && u.tried && q.silent, u.giveUp.Before(now):
-		case (closing && u.tried || !now.Before(u.notBefore)) && len(due) < undoBatch:
+		case aborted, closing && u.tried && q.silent, u.giveUp.Before(now):
+			p.debris.update(u.debris, false, false)
+		case (closing && u.tried || !now.Before(u.notBefore) || u.isUrgent()) && len(due) < undoBatch:
 			due = append(due, u)
 		default:
 			keep = append(keep, u)
@@ -136,17 +140,18 @@ func (p *peer) dueUndos(now clock.Instant, closing bool) (due []undo, next clock
 	return due, next, q.serving
 }
 
-// sendUndos sends due as one batch. Undos that get no reply are queued again with backoff, unless the engine is closing.
-func (p *peer) sendUndos(due []undo, now clock.Instant) {
+// sendUndos sends due as one batch. Undos that get no reply are queued again with backoff, unless the engine is closing. Urgent
+// undos are queued again if an earlier request may still be executed.
+func (p *peer) sendUndos(due []undo, sent clock.Instant) {
 	ops := make([]Op, len(due))
 	timeout := time.Duration(0)
 	for i, u := range due {
-		ops[i] = u.op(p, now)
+		ops[i] = u.op(p, sent)
 		timeout = max(timeout, u.timeout)
 	}
 	closing := p.engine.isClosing()
 	answers := p.sendBatch(ops, timeout)
-	now = p.engine.clock.Now()
+	now := p.engine.clock.Now()
 	for i, u := range due {
 		if answers[i].Verdict == Late { // only the swap of a takeover has a deadline
 			answers[i].Verdict = Failed
@@ -159,14 +164,23 @@ func (p *peer) sendUndos(due []undo, now clock.Instant) {
 	defer p.mu.Unlock()
 	p.undos.silent = closing && !slices.ContainsFunc(answers, Answer.Answered)
 	for i, u := range due {
-		if answers[i].Answered() || closing {
+		early := !u.tried && sent.Before(u.notBefore)
+		remains := early || !answers[i].Answered() && !closing
+		p.debris.update(u.debris, answers[i].Answered(), remains)
+		if !remains {
 			continue
 		}
-		u.tried = true
-		u.backoff = backoff.Next(u.backoff, undoBackoffMin, undoBackoffMax)
-		u.notBefore = now.Add(u.backoff)
+		if !early {
+			u.backOff(now)
+		}
 		p.undos.pending = append(p.undos.pending, u)
 	}
+}
+
+// backOff postpones u after an attempt that has failed.
+func (u *undo) backOff(now clock.Instant) {
+	u.tried, u.backoff = true, backoff.Next(u.backoff, undoBackoffMin, undoBackoffMax)
+	u.notBefore = now.Add(u.backoff)
 }
 
 // waitForUndo waits for d, until an undo is added, or until the engine closes. wasClosing says whether the engine was closing

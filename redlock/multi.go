@@ -90,8 +90,6 @@ type collector struct {
 	leases []*Lease
 	// holders[i] is the lock value of the client that held names[i] during tryAtOnce, or empty.
 	holders []string
-	// sentValues has the lock values of all attempts, if the call waits through outages.
-	sentValues []string
 }
 
 func (l *Locker) newCollector(ctx context.Context, names []string, opts []AcquireOption) (*collector, error) {
@@ -316,7 +314,7 @@ func (c *collector) options() []AcquireOption {
 	opts := c.opts
 	if c.waitsThroughOutages() {
 		left := max(c.outageWaitLeft(), time.Nanosecond) // 0 would lift the limit
-		opts = append(slices.Clip(opts), acquireOption(func(cfg *leaseConfig) { cfg.outageWait, cfg.sentValues = left, &c.sentValues }))
+		opts = append(slices.Clip(opts), WithOutageWait(left))
 	}
 	if c.cfg.limitsWait {
 		opts = append(slices.Clip(opts), WithMaxWait(c.cfg.maxWait-c.locker.since(c.began)))

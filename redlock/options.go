@@ -73,8 +73,6 @@ type leaseConfig struct {
 	// renewsHold is true if minHold comes from WithRenewedHold, and so may exceed MaxTTL.
 	renewsHold          bool
 	maxWait, outageWait time.Duration
-	// sentValues, if not nil, becomes call.sentValues. The consecutive calls of one TryAcquireAll share it.
-	sentValues *[]string
 	// limitsWait is true if WithMaxWait was given. Otherwise maxWait is ignored.
 	limitsWait bool
 	holder     string

@@ -1,11 +1,9 @@
 package redlock
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/quorumlock/quorumlock/quorum"
@@ -42,7 +40,6 @@ type outageRetry struct {
 
 // newOutageRetry also returns the context for the call's attempts, and a function that frees the timers.
 func (l *Locker) newOutageRetry(ctx context.Context, c *call) (r *outageRetry, inTime context.Context, stop func()) {
-	c.sentValues = cmp.Or(c.cfg.sentValues, new([]string))
 	limit := c.cfg.outageWait
 	if c.cfg.limitsWait {
 		limit = min(limit, c.cfg.maxWait)
@@ -58,9 +55,6 @@ func (r *outageRetry) await(ctx context.Context, l *Locker, c *call, err error) 
 		return l.gaveUp(c, err)
 	}
 	failure = l.orUnguarded(c.Started, failure)
-	if c.blockedByOwnAttempt(failure) {
-		failure = &quorum.MissError{Reason: quorum.Split, RetryAfter: failure.RetryAfter, Size: failure.Size, Need: failure.Need}
-	}
 	if c.lastErr = l.fromEngine(c.name, failure); failure.Cause() == quorum.Held || isHopeless(failure) {
 		l.explainFailure(ctx, failure)
 		return c.lastErr
@@ -78,11 +72,4 @@ func (r *outageRetry) await(ctx context.Context, l *Locker, c *call, err error) 
 		return l.gaveUp(c, errOutageWaitOver)
 	}
 	return nil
-}
-
-// blockedByOwnAttempt reports whether the holder that failure names is an earlier attempt of c. Nodes can execute an attempt
-// whose replies are lost. Nobody works under such a lock, so the call must not give up.
-func (c *call) blockedByOwnAttempt(failure *quorum.MissError) bool {
-	isOwn := func(value string) bool { return slices.Contains(*c.sentValues, value) }
-	return failure.Cause() == quorum.Held && (isOwn(failure.Holder) || slices.ContainsFunc(c.holders, isOwn))
 }
