@@ -104,7 +104,7 @@ type Terms struct {
 	// Shared requests a reader's claim, which is valid together with other shared claims; see [Op.Shared]. It has no token,
 	// and cannot be handed over, taken over or resumed. The ID of its Waiter must come from [ReaderID].
 	Shared bool
-	// Yield lets an acquire give up if the votes of a majority are split and the remaining nodes are slower than usual, instead of
+	// Yield lets an acquire give up if the votes of a majority are split and the remaining nodes are slower than the others, instead of
 	// blocking the competing clients until those nodes time out. The caller must retry; see [MissError.Undecided].
 	Yield bool
 	// Yielded is the error of the caller's previous attempt if that was undecided, and otherwise nil. If the same values refuse

@@ -53,7 +53,8 @@ func TestNode_PatienceLeft(t *testing.T) {
 		limit             Patience
 		now, waited, want int
 	}{
-		"two round trips and the hedge delay":         {UntilOverdue, 15, 15, 25},
+		"two round trips and the hedge delay":         {UntilOverdue, 25, 0, 15},
+		"a split vote waits for one hedge delay":      {UntilOverdue, 15, 15, 5},
 		"an overdue node gets no further chance":      {UntilOverdue, 100, 0, -60},
 		"silence before the call counts":              {UntilStalled, 100, 0, 120},
 		"a node that was long silent may be back":     {UntilStalled, 900, 0, 25},

@@ -8,15 +8,16 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/internal/rules"
 )
 
-// A Patience is the silence after which a caller gives up on a node. The node's usual round-trip time always extends it; see
-// [Node.PatienceLeft].
+// A Patience is the silence after which a caller gives up on a node. The node's usual round-trip time extends the positive
+// values; see [Node.PatienceLeft].
 type Patience time.Duration
 
 const (
 	// ReplyNotNeeded is for a reply that can only add detail to the result. The caller waits for the hedge delay, however slow
 	// the node usually is.
 	ReplyNotNeeded Patience = -1
-	// UntilOverdue gives up as soon as the node is slower than usual.
+	// UntilOverdue is for a caller that blocks other clients while it waits. It gives up as soon as the node is slower than usual, or
+	// slower than the other nodes by the hedge delay. Without the second rule, a node that is always late would never be overdue.
 	UntilOverdue Patience = 0
 	// UntilStalled is for a caller that can report that it does not know the result.
 	UntilStalled = Patience(stallTime)
@@ -44,7 +45,9 @@ func (n *Node) PatienceLeft(now clock.Instant, limit Patience, waited, hedge tim
 		return chance - waited
 	}
 	left := max(time.Duration(limit), 2*roundTrip) + hedge - length
-	if limit != UntilOverdue { // a split vote blocks other clients, so it cannot afford that chance
+	if limit == UntilOverdue { // a split vote blocks other clients, so it cannot afford that chance
+		left = min(left, hedge-waited)
+	} else {
 		left = max(left, 2*roundTrip+chance-waited)
 	}
 	if left <= 0 && n.behind() {
