@@ -66,8 +66,8 @@ func (e *Engine) inspectAll(
 // other clients.
 const keysPerPeek = 128
 
-// Look returns a single node's view of keys, so the result is only a hint. It tries the nodes one at a time, in the preference
-// order of keys[0], and waits only briefly for each. When at most one healthy node is left to try, it asks all nodes, and waits
+// Look returns a single node's view of keys, so the result is only a hint. It tries the nodes one at a time, starting with the
+// home of keys[0], and waits only briefly for each. When at most one healthy node is left to try, it asks all nodes, and waits
 // for the first healthy node's reply. Suspended and quarantined nodes are a last resort. timeout bounds each request. With no
 // keys, Look sends nothing.
 //
@@ -157,7 +157,7 @@ func (e *Engine) planPeek(keys []string) (ops []Op, order []int, healthy int) {
 		ops = append(ops, e.inspect(key))
 	}
 	var others []int
-	for i := range e.order(keys[0]) {
+	for i := range e.orderFrom(e.Home(keys[0])) {
 		if e.peers[i].health.Suspended(e.clock.Now()) || e.monitor.quarantined(i) {
 			others = append(others, i)
 		} else {

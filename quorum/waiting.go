@@ -43,12 +43,12 @@ func (q *request) announceOnList(cleanup bool) {
 	}
 }
 
-// announceOnList wakes the next waiter on list if this node currently serves as the list's preferred node; see standsInFor. A
+// announceOnList wakes the next waiter on list if this node currently serves as the list's preferred node; see wakesWaiters. A
 // client that joins the list later needs no wake-up, because it sees the free key itself. The caller must be counted in
 // Engine.calls or Engine.work, which Close waits for.
 func (p *peer) announceOnList(list *List, timeout time.Duration) {
 	e := p.engine
-	if !p.standsInFor(list.key) {
+	if !p.wakesWaiters(list.key) {
 		return
 	}
 	op := Op{Kind: Release, Key: list.key, Value: announceOnlyValue, Announce: true, Guard: e.guard}

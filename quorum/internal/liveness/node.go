@@ -38,6 +38,8 @@ type Node struct {
 	earlier time.Duration
 	// roundTrip is how long the node's latest reply took, or 0 before the first reply.
 	roundTrip time.Duration
+	// steadyTrip is the shorter of the latest two round trips, so one late reply does not raise it.
+	steadyTrip time.Duration
 }
 
 // Begin reports whether a request may be sent now, and if so counts it as in flight until End. An open circuit breaker admits
@@ -62,6 +64,7 @@ func (n *Node) End(sent, now clock.Instant, replied bool, failure error) (down, 
 	defer n.mu.Unlock()
 	n.inFlight--
 	if replied {
+		n.steadyTrip = min(n.roundTrip, now.Sub(sent))
 		n.since, n.earlier, n.roundTrip, n.last = now, 0, max(now.Sub(sent), 1), nil
 		return false, n.breaker.recordSuccess()
 	}
@@ -109,11 +112,22 @@ func (n *Node) AllowsOptional(now clock.Instant) bool {
 func (n *Node) Silence(now clock.Instant) (length, roundTrip time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	length = n.earlier
+	return n.silence(now), n.roundTrip
+}
+
+// Lags reports whether the node's replies steadily take longer than hedge, the result of [Latency.HedgeDelay], or one is overdue.
+func (n *Node) Lags(now clock.Instant, hedge time.Duration) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.steadyTrip > hedge || n.silence(now) >= 2*n.roundTrip+hedge && !n.behind()
+}
+
+// silence returns the node's silence. The caller holds mu.
+func (n *Node) silence(now clock.Instant) time.Duration {
 	if n.inFlight > 0 {
-		length += now.Sub(n.since)
+		return n.earlier + now.Sub(n.since)
 	}
-	return length, n.roundTrip
+	return n.earlier
 }
 
 // stalled reports whether the node is stalled. The caller holds mu.

@@ -6,7 +6,7 @@
 // wake-up. The node announces its choice to the notified Locker and to the next Locker on the list.
 //
 // Nodes may choose different waiters. The choice of the key's home node wins. The home node is the preferred node for a
-// key, and is the same for all clients.
+// key. It is the same for all clients, unless a node is impaired for some of them; see [quorum.Engine.Home].
 //
 // To hold back is to let another Locker try first, for two to four round trips and at least 4 ms. A call that holds back
 // makes its attempt only if no other Locker has taken the lock by then.

@@ -47,7 +47,7 @@ func (q *Queues) newWatch(kq *queue) *watch {
 	w := &watch{
 		clock:     q.Clock,
 		need:      q.Engine.Need(),
-		rank:      func(node int) int { return q.Engine.Rank(key, node) },
+		rank:      func(node int) int { return q.rank(key, node) },
 		listening: make(map[int]bool),
 		anyOf:     kq.policy == AnyOf,
 		awake:     make(chan struct{}, 1),
@@ -58,6 +58,12 @@ func (q *Queues) newWatch(kq *queue) *watch {
 	w.restart()
 	_, w.stop = q.Engine.Listen(key, self, w.handle)
 	return w
+}
+
+// rank returns 0 for the key's current home, and a greater number for a less preferred node.
+func (q *Queues) rank(key string, node int) int {
+	size := q.Engine.Size()
+	return (q.Engine.Rank(key, node) - q.Engine.Rank(key, q.Engine.Home(key)) + size) % size
 }
 
 // listens reports whether enough nodes have confirmed the subscription.
