@@ -16,8 +16,8 @@ var (
 	ErrClosed = errors.New("redlock: closed")
 	// ErrSuspended means that no request was sent to the node, because it has failed to reply several times in a row.
 	ErrSuspended = errors.New("skipped after repeated failures")
-	// ErrUnsent means that the operation was certainly not sent to the node, so nothing has to be undone there. It is
-	// wrapped in the Err of an [Answer].
+	// ErrUnsent means that the operation was certainly not sent to the node, or that the server has rejected it without storing
+	// its value. So nothing has to be undone there. ErrUnsent is wrapped in the Err of an [Answer].
 	ErrUnsent = errors.New("not sent")
 	// ErrBusy means that this process is overloaded or short of CPU time: it did not send the operation in time (the error
 	// then also matches [ErrUnsent]), or did not read the reply in time. ErrBusy says nothing about the node's health.

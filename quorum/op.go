@@ -287,7 +287,7 @@ type Answer struct {
 	// Guard.
 	Guard *GuardState
 	// Err says why the operation failed, if Verdict is Failed. It is a [*NodeError] if the Node has details to add, and it
-	// wraps [ErrUnsent] if the operation was certainly not sent.
+	// wraps [ErrUnsent] if the operation certainly had no effect.
 	Err error
 }
 

@@ -39,6 +39,8 @@ const (
 	undoBatch      = 64
 	undoBackoffMin = 50 * time.Millisecond
 	undoBackoffMax = 250 * time.Millisecond
+	// undoBackoffMaxPermanent replaces undoBackoffMax after an error that lasts until an operator acts.
+	undoBackoffMaxPermanent = 4 * time.Second
 	// undoLimit bounds the queue of a node that stays unreachable. When the queue is full the oldest undo is dropped,
 	// because its key is the first to expire.
 	undoLimit = 1 << 16
@@ -171,15 +173,19 @@ func (p *peer) sendUndos(due []undo, sent clock.Instant) {
 			continue
 		}
 		if !early {
-			u.backOff(now)
+			u.backOff(now, answers[i].Err)
 		}
 		p.undos.pending = append(p.undos.pending, u)
 	}
 }
 
-// backOff postpones u after an attempt that has failed.
-func (u *undo) backOff(now clock.Instant) {
-	u.tried, u.backoff = true, backoff.Next(u.backoff, undoBackoffMin, undoBackoffMax)
+// backOff postpones u after an attempt that has failed with err.
+func (u *undo) backOff(now clock.Instant, err error) {
+	limit := undoBackoffMax
+	if nodeError("", err).Permanent {
+		limit = undoBackoffMaxPermanent
+	}
+	u.tried, u.backoff = true, backoff.Next(u.backoff, undoBackoffMin, limit)
 	u.notBefore = now.Add(u.backoff)
 }
 

@@ -255,5 +255,22 @@ func IsWrongServer(code string) bool { return slices.Contains(wrongServerCodes, 
 // RejectsEveryLock reports whether an error reply is due to the state of the server, and not to the key of one lock.
 func RejectsEveryLock(reply string) bool {
 	code := classifyReply(reply).Code
-	return IsWrongServer(code) || code == "OOM" || code == "BUSY" || code == "NOPERM" && !DeniesKey(reply)
+	return refusesWrites(code) || code == "NOPERM" && !DeniesKey(reply)
+}
+
+// refusesWrites reports whether an error with this code is the server's refusal of the first write of a script, or of the script.
+func refusesWrites(code string) bool { return IsWrongServer(code) || code == "OOM" || code == "BUSY" }
+
+// RanNothing reports whether the error with which a server has answered a whole call of the batch script shows that no operation
+// has run. An unknown error shows nothing: it may come from a proxy that has lost the reply, or from a script that was aborted.
+func RanNothing(reply string) bool {
+	code := classifyReply(reply).Code
+	return refusesWrites(code) || code == "NOPERM" || code == "CROSSSLOT"
+}
+
+// StoredNothing reports whether the error of one operation that grants a lock shows that its value is not stored. The script deletes
+// an exclusive key if a later step fails, unless the user may not run DEL. It does not undo the steps for a reader.
+func StoredNothing(op *quorum.Op, reply string) bool {
+	code := classifyReply(reply).Code
+	return refusesWrites(code) || !op.Shared && (code == "WRONGTYPE" || code == "NOPERM" && DeniesKey(reply))
 }

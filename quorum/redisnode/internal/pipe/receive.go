@@ -159,10 +159,12 @@ func (p *Pipe) settleBatch(l *link, b *batch, results []wire.Result, confirmed t
 func (p *Pipe) settle(l *link, r *request, result wire.Result, seen wire.Sample) *request {
 	answer, err := result.Answer(&r.op)
 	if err != nil {
-		if result.Kind() == terms.Errored {
-			p.noteRejection(l, result.ErrorText(), false)
+		failure := p.Explainer.FailureOf(&r.op, err, p.primary.Load())
+		if result.Kind() != terms.Errored {
+			return r.fail(failure)
 		}
-		return r.fail(p.Explainer.FailureOf(&r.op, err, p.primary.Load()))
+		p.noteRejection(l, result.ErrorText(), false)
+		return r.reject(failure, explain.StoredNothing(&r.op, result.ErrorText()))
 	}
 	r.settled = true
 	r.answer = answer
@@ -204,9 +206,9 @@ func (p *Pipe) refused(b *batch, why string, settled []*request) []*request {
 	if b.isGuardCall() {
 		cause = explain.GuardCall(cause)
 	}
-	failure := p.failure(cause)
+	failure, ranNothing := p.failure(cause), explain.RanNothing(why)
 	for _, r := range b.requests {
-		settled = append(settled, r.fail(failure))
+		settled = append(settled, r.reject(failure, ranNothing))
 	}
 	return settled
 }

@@ -1,6 +1,7 @@
 package pipe
 
 import (
+	"errors"
 	"time"
 
 	"github.com/quorumlock/quorumlock/quorum"
@@ -55,6 +56,17 @@ func (r *request) fail(failure error) *request {
 	return r
 }
 
+// reject is fail for an error reply. If the reply shows that the server has stored nothing, and there was no earlier execution,
+// the failure of a grant matches quorum.ErrUnsent, so that no releases follow.
+func (r *request) reject(failure error, storedNothing bool) *request {
+	if node, is := errors.AsType[*quorum.NodeError](failure); is && storedNothing && !r.mayHaveRun && r.op.Kind.Grants() {
+		certain := *node // other requests share failure
+		certain.Err = &unsentError{node.Err}
+		failure = &certain
+	}
+	return r.fail(failure)
+}
+
 // restartTimeout gives r its whole timeout again. It is called once, when r is first written, so that the time behind other
 // requests' confirmations is not taken from its own. Only the deadline moves, by one timeout at most: the server's limit and the
 // validity of a grant still count from the original time.
@@ -69,7 +81,8 @@ func isUrgent(kind quorum.Kind) bool {
 	return kind != quorum.Acquire && kind != quorum.Inspect && kind != quorum.Withdraw && !kind.ConcernsGuard()
 }
 
-// An unsentError is an error that occurred before the request was sent. It has the text of the wrapped error.
+// An unsentError is an error that occurred before the request was sent, or before it had any effect. It has the text of the
+// wrapped error.
 type unsentError struct{ err error }
 
 func (e *unsentError) Error() string        { return e.err.Error() }
