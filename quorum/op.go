@@ -281,6 +281,7 @@ type Answer struct {
 	Waiting bool
 	// Resent is true if the node sent the operation to its server again, after the server may have executed it. The reply then
 	// describes the key after that first execution: a resent Release may find that another client has acquired the key since.
+	// The server may also execute the first copy later, like an operation that has Failed.
 	Resent bool
 	// Guard is the node's latest known guard state, and must not be modified. It is current for Hello, Open and a
 	// Quarantined verdict; otherwise it comes from an earlier reply. It is nil if Verdict is Failed or the operation had no

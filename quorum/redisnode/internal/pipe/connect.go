@@ -110,8 +110,8 @@ func (p *Pipe) connected(l *link) {
 	p.sendMore(true)
 }
 
-// dropSilentLinks drops every connection on which a reply has been pending for suspectAfter. It is called with a connection
-// that has just opened, which shows that the server itself is alive.
+// dropSilentLinks drops every connection on which a reply has been pending for longer than its patience. It is called with a
+// connection that has just opened, which shows that the server itself is alive.
 //
 // If a lane is silent and the main connection has had no recent reply, the main connection is dropped too, so that opened
 // replaces it. Both may lead to a primary that has vanished, and to find that out would take another suspectAfter.
@@ -120,11 +120,12 @@ func (p *Pipe) dropSilentLinks(opened *link) {
 		now := time.Now()
 		p.mu.Lock()
 		silence, l := p.silence(now)
-		if silence >= suspectAfter && l.main != nil && now.Sub(l.main.heard) >= recently {
+		isDead := l != nil && silence >= l.patience()
+		if isDead && l.main != nil && now.Sub(l.main.heard) >= recently {
 			l, opened.lanes.retryAt = l.main, now.Add(laneBackoff)
 		}
 		p.mu.Unlock()
-		if silence < suspectAfter {
+		if !isDead {
 			return
 		}
 		p.drop(l, errSilent)

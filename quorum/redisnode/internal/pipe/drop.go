@@ -13,13 +13,16 @@ func (p *Pipe) detach() {
 
 // drop closes l if it is still in use, and fails its requests in flight with the error why. If l is the main connection, that
 // includes its lanes. These requests are not resent: the server may still execute the first copy of an acquire, and the caller
-// needs to know that in order to undo the acquire with a release.
+// needs to know that in order to undo the acquire with a release. For the exception, see idle.go.
 func (p *Pipe) drop(l *link, why error) {
 	var lost []*request
 	p.mu.Lock()
 	switch {
 	case p.boxOf(l) == nil:
 	case l == p.link:
+		if l.doubtAfter > 0 && !p.closed {
+			p.resendInFlight()
+		}
 		for _, box := range p.connections {
 			lost = p.failInFlight(lost, box, why)
 		}

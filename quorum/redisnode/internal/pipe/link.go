@@ -33,6 +33,11 @@ type link struct {
 	batches wire.BatchNumber
 	// heard is when the latest reply arrived, or when the connection was opened if there was no reply yet.
 	heard time.Time
+	// used is when the latest batch of lock operations was written, or when the link was created.
+	used time.Time
+	// doubtAfter replaces suspectAfter from the first request after an idle period until the next reply, and is otherwise 0; see
+	// idle.go.
+	doubtAfter time.Duration
 	// unread is true if a send was postponed because replies were waiting to be read. The socket is then checked for EOF
 	// before the next batch.
 	unread bool
@@ -156,7 +161,7 @@ func (l *link) writeLoop(p *Pipe) {
 
 // newLink returns a link that is not open yet.
 func (p *Pipe) newLink() *link {
-	l := &link{wake: make(chan struct{}, 1)}
+	l := &link{wake: make(chan struct{}, 1), used: time.Now()}
 	l.reading.resume, l.encoder.Keys = make(chan struct{}, 1), p.Keys
 	return l
 }

@@ -77,7 +77,7 @@ func (p *Pipe) answered(l *link, r *wire.Reply, settled []*request) []*request {
 	if box == nil {
 		return settled
 	}
-	l.heard = time.Now()
+	l.heard, l.doubtAfter = time.Now(), 0
 	b := box.answered()
 	defer p.noteLaneReply(l, b)
 	p.box.distance = min(p.box.distance, received.Sub(b.sent))

@@ -141,6 +141,9 @@ func (p *Pipe) takeBatch(l *link, now time.Time) *batch {
 	if b == nil {
 		return nil // all callers have given up, or a reply in flight will provide the server's time
 	}
+	if !b.isGuardCall() {
+		l.used = now
+	}
 	l.batches++
 	b.sent, b.number = sent, l.batches
 	if l.reading.role == noReader {

@@ -75,8 +75,10 @@ func (p *Pipe) submit(requests ...*request) {
 			continue
 		}
 		if p.dueAt.IsZero() || r.deadline.Before(p.dueAt) {
+			now := time.Now()
 			p.dueAt = r.deadline
-			p.wakeBy(p.dueAt, time.Now())
+			p.wakeBy(p.dueAt, now)
+			p.doubtIfIdle(r.deadline, now)
 		}
 	}
 	p.joinRequests()

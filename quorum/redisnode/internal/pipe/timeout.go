@@ -36,15 +36,14 @@ func (p *Pipe) onTimer() {
 	p.timerAt = time.Time{}
 	late := p.takeLate(now)
 	silence, silent := p.silence(now)
-	if silence < maxSilence {
-		pending := silent != nil
-		silent = nil
-		if silence >= suspectAfter {
+	if silent != nil && silence < maxSilence {
+		next := silent.patience()
+		if silence >= next {
 			p.open(now)
-			p.wakeBy(now.Add(maxSilence-silence), now)
-		} else if pending {
-			p.wakeBy(now.Add(suspectAfter-silence), now)
+			next = maxSilence
 		}
+		p.wakeBy(now.Add(next-silence), now)
+		silent = nil
 	}
 	p.openSuccessor(now)
 	p.checkConnection(now)
@@ -144,7 +143,7 @@ func (p *Pipe) silenceOf(l *link, b *batch, now time.Time) time.Duration {
 		since = since.Add(b.plan.Timeout)
 	}
 	silence := now.Sub(since)
-	if silence >= suspectAfter && !p.writing && dial.Peek(l.Socket) == dial.HasData {
+	if silence >= l.patience() && !p.writing && dial.Peek(l.Socket) == dial.HasData {
 		return 0
 	}
 	return silence
