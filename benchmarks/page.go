@@ -30,6 +30,7 @@ func (r *Results) WritePage(out io.Writer) error {
 			lock.CapacityPage(r.Capacity),
 			lock.SickPage(r.Subjects, r.Plan.Sick, r.Sick),
 			lock.HandOffPage(r.Subjects, r.Plan.Rounds, r.Plan.HandOff, r.HandOff),
+			lock.HandOffPage(r.Subjects, r.Plan.Rounds, r.Plan.slowHandOff(), r.SlowHandOff),
 			lock.HeldPage(r.Subjects, r.Plan.Held, r.Held),
 			lock.EndurePage(r.Endure),
 			own.Own(),

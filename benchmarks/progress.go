@@ -9,7 +9,7 @@ import (
 
 // shares are the percentages of a run that each scenario roughly takes. They only serve to estimate the time left.
 var shares = map[string]float64{
-	"load": 20, "network": 10, "usage": 5, "capacity": 1, "own": 2, "sick": 7, "hand-off": 9, "endure": 1, "held": 7, "cache-hits": 6, "cache-herds": 6,
+	"load": 20, "network": 10, "usage": 5, "capacity": 1, "own": 2, "sick": 7, "hand-off": 8, "slow-hand-off": 1, "endure": 1, "held": 7, "cache-hits": 6, "cache-herds": 6,
 	"cache-local": 1, "cache-troubles": 2, "cache-steady": 2, "queue-drain": 8, "queue-paced": 3, "queue-killed": 7, "leader-failover": 3,
 }
 

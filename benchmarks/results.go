@@ -38,6 +38,9 @@ type Results struct {
 	Queue    QueueResults   `json:"queue"`
 	Leader   LeaderResults  `json:"leader"`
 
+	// SlowHandOff is like HandOff, while one server is slow.
+	SlowHandOff []HandOffRun `json:"slow_hand_off,omitempty"`
+
 	Network  lock.NetworkResults `json:"network,omitzero"`
 	Capacity []lock.NetworkCell  `json:"capacity,omitempty"`
 	Usage    []lock.NetworkCell  `json:"usage,omitempty"` // its subjects are those of Network

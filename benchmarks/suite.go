@@ -55,6 +55,7 @@ func (s *Suite) scenarios(ctx context.Context, r *Results) []scenario {
 		{"own", true, nil, into(ctx, &r.Own, s.Own)}, // always this project's lock
 		locks("sick", into(ctx, &r.Sick, s.Sick), s.Plan.Sick.Nodes),
 		locks("hand-off", into(ctx, &r.HandOff, s.HandOff), s.Plan.HandOff.Nodes, 1),
+		locks("slow-hand-off", into(ctx, &r.SlowHandOff, s.slowHandOff), s.Plan.slowHandOff().Nodes),
 		locks("endure", into(ctx, &r.Endure, s.Endure), s.Plan.Endure.Nodes),
 		locks("held", into(ctx, &r.Held, s.Held), s.Plan.Held.Nodes),
 		{"cache-hits", caches, nil, into(ctx, &r.Cache.Hits, s.CacheHits)},
@@ -233,6 +234,17 @@ func (s *Suite) Sick(ctx context.Context) ([]SickRun, error) { return s.locks().
 // requires a clock that the processes share, so it only measures on Linux.
 func (s *Suite) HandOff(ctx context.Context) ([]HandOffRun, error) {
 	return s.locks().HandOff(ctx, s.Plan.HandOff)
+}
+
+// slowHandOff is HandOff while one server is slow.
+func (s *Suite) slowHandOff(ctx context.Context) ([]HandOffRun, error) {
+	return s.locks().HandOff(ctx, s.Plan.slowHandOff())
+}
+
+// slowHandOff returns the plan for the first callers of p.HandOff on three servers, of which one is slow.
+func (p Plan) slowHandOff() HandOffPlan {
+	h := p.HandOff
+	return HandOffPlan{Nodes: 3, Hold: h.Hold, For: h.For, Rivals: h.Rivals[:min(len(h.Rivals), 1)], Slow: true}
 }
 
 // Held measures the cost of held locks for every lock that renews itself automatically.

@@ -28,6 +28,7 @@ func TestRun_MeasuresEveryScenario(t *testing.T) {
 	}{
 		"load,own,hand-off,endure,held": {checkLocks, 2},
 		"network,usage,capacity":        {checkNetwork, 0},
+		"slow-hand-off":                 {checkSlowHandOff, 1},
 		"sick":                          {checkNodeFaults, 1},
 		"cache-hits,cache-herds,cache-troubles,cache-steady": {checkCaches, 0},
 		"queue-drain,queue-paced,queue-killed":               {checkQueues, 0},
@@ -52,6 +53,15 @@ func TestRun_MeasuresEveryScenario(t *testing.T) {
 			}
 			test.check(t, r)
 		})
+	}
+}
+
+func checkSlowHandOff(t *testing.T, r *Results) {
+	wantCount(t, "hand-offs beside a slow server", len(r.SlowHandOff), 1)
+	for _, run := range r.SlowHandOff {
+		for _, round := range run.Rounds {
+			expect(t, run.Nodes == 3 && round.Overlaps == 0 && slices.Max(round.Holds) > 0, "holds on three nodes, without an overlap", round)
+		}
 	}
 }
 

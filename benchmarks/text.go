@@ -59,7 +59,10 @@ func (r *Results) writeText(w io.Writer) error {
 		writeNodeFault(w, s)
 	}
 	for _, h := range r.HandOff {
-		writeHandOff(w, h)
+		writeHandOff(w, "HandOff", h)
+	}
+	for _, h := range r.SlowHandOff {
+		writeHandOff(w, "SlowHandOff", h)
 	}
 	for _, f := range r.Leader.Failovers {
 		writeFailover(w, f)
@@ -127,11 +130,11 @@ func writeNodeFault(w io.Writer, r SickRun) {
 	}
 }
 
-func writeHandOff(w io.Writer, r HandOffRun) {
+func writeHandOff(w io.Writer, name string, r HandOffRun) {
 	for _, round := range r.Rounds {
-		_, _ = fmt.Fprintf(w, "BenchmarkHandOff/subject=%s/nodes=%d/processes=%d/callers=%d/think=%gms %d %.1f hand-overs/s %.3f of-1/hold %.1f local/s "+
+		_, _ = fmt.Fprintf(w, "Benchmark%s/subject=%s/nodes=%d/processes=%d/callers=%d/think=%gms %d %.1f hand-overs/s %.3f of-1/hold %.1f local/s "+
 			"%.0f gap-p50-ns %.0f worst-wait-ns %.2f worst-wait-rotations %.3f jain %.2f scripts/hand-over %.2f publishes/hand-over\n",
-			key(r.Subject), r.Nodes, r.Processes, r.Callers, r.Think, max(round.HandOvers, 1), round.PerSecond(), round.PerSecond()*r.Hold/1000,
+			name, key(r.Subject), r.Nodes, r.Processes, r.Callers, r.Think, max(round.HandOvers, 1), round.PerSecond(), round.PerSecond()*r.Hold/1000,
 			round.LocalPerSecond(), float64(round.GapP50)*1000, float64(round.WorstWait)*1000, round.WaitShares(), round.Jain,
 			round.ScriptsPerHandOver(), round.PublishesPerHandOver())
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/benchmarks/measure"
 	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/faultproxy"
 )
 
 // A HandOffPlan configures the measurement of lock contention: callers compete for one lock, and hold it for Hold each
@@ -21,6 +22,8 @@ type HandOffPlan struct {
 	// AlsoOnOneNode names the subjects that are measured on one node as well as on Nodes, so that they can be compared with
 	// the subjects that support only one.
 	AlsoOnOneNode []string `json:"also_on_one_node,omitempty"`
+	// Slow is true if one node replies [SlowBy] late. Only subjects that run on Nodes Redis servers are then measured.
+	Slow bool `json:"slow,omitempty"`
 }
 
 // Rivals describes the competing callers: a number of Processes with a number of Callers each (0 means 1). Each caller
@@ -153,6 +156,9 @@ func (s *Suite) contenders(plan HandOffPlan) (all []contender) {
 			continue
 		}
 		several := plan.Nodes > 1 && subject.Fits(plan.Nodes)
+		if plan.Slow && (!several || measure.Is[Hoster](subject)) {
+			continue
+		}
 		if several {
 			all = append(all, contender{subject, plan.Nodes})
 		}
@@ -171,6 +177,18 @@ func (s *Suite) handOffRound(ctx context.Context, plan HandOffPlan, subject cont
 	}
 	defer func() { err = errors.Join(err, servers.Close()) }()
 	job := workerJob{Site: measure.Site{Addrs: servers.Addrs(), TTL: s.TTL}, Plan: plan, Rivals: competitors}
+	if fleet, isRedis := servers.(*measure.Fleet); isRedis && plan.Slow {
+		node, err := newFaultyNode("slow", fleet)
+		if err != nil {
+			return c, err
+		}
+		defer node.Close() //nolint:errcheck // the round is over
+		node.proxy.Delay(faultproxy.ToClient, SlowBy, 0)
+		if err := node.check(); err != nil {
+			return c, err
+		}
+		job.Site.Addrs = node.addrs
+	}
 	workers, err := measure.StartWorkers(ctx, competitors.Processes, subject.Name(), job)
 	if err != nil {
 		return c, err

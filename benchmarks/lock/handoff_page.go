@@ -28,6 +28,11 @@ func HandOffPage(subjects []measure.Entry, rounds int, plan HandOffPlan, runs []
 			"The worst wait includes those that were cut off by the end of the round. An overlap would mean that two callers held the lock at once.",
 		Table: handOffTable(runs),
 	}
+	if plan.Slow {
+		part.Text = fmt.Sprintf("Several processes compete for one lock, while one of %d servers replies %v late. The columns are those of the section Hand-off.",
+			plan.Nodes, SlowBy)
+		return page.Section{ID: "slow-hand-off", Title: "Hand-off beside a slow server", Parts: []page.Part{part}}
+	}
 	for i, competitors := range plan.Rivals {
 		again := fmt.Sprintf("want it again after %v", competitors.Think)
 		if competitors.Think == 0 {
