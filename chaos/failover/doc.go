@@ -12,6 +12,7 @@
 //     installation. TestProveRandomMoves_LockStaysSafeAndRecovers does that at random.
 //   - TestProveBrokenMigrations_KeepMutualExclusion lets the migration of a Cluster slot go wrong.
 //   - The tests in backlog_test.go let requests queue up behind lagging replicas. No lease may be lost, and no caller starve.
+//   - TestProveFrozenReplica_ContendedLockKeepsChangingHands lets clients with three tags compete beside a frozen replica.
 //   - TestProveCluster_SpreadsLoadOverShards counts the commands of each shard, without faults.
 //
 // Package topology runs the servers, and package judge checks the recorded grants. This is a separate module, so that
