@@ -55,7 +55,8 @@ func compare(check string, got, want map[string]*score, unit time.Duration, crow
 		if g.failed > 2*w.failed+g.done/20 {
 			alarms = append(alarms, alarmf(check+"/errors", "%s: %d of %d instead of %d: %.200v", lane, g.failed, g.failed+g.done, w.failed, g.err))
 		}
-		if g.longest > time.Duration(crowding)*(2*w.longest+3*unit/10) {
+		// Calls that fail at once are no measure for calls that wait and succeed.
+		if w.failed <= w.done/2 && g.longest > time.Duration(crowding)*(2*w.longest+3*unit/10) {
 			alarms = append(alarms, alarmf(check+"/stuck", "%s: a call took %v instead of %v", lane, g.longest.Round(ms), w.longest.Round(ms)))
 		}
 	}
@@ -88,8 +89,8 @@ func staysSmall(r, fresh *result) (alarms []alarm) {
 		alarms = grown("grows", r.samples[halfway], r.samples[healed], 200)
 	}
 	first, second, usual := r.messages(steady, halfway), r.messages(halfway, healed), fresh.messages(halfway, healed)
-	allowance := 100 * seats * r.crowding() * int(r.unit.Seconds())
-	if second > 2*max(first, usual)+100 || second > 5*usual+allowance {
+	allowance := 50 * seats * r.crowding() * int(r.unit.Seconds())
+	if second > 2*max(first, usual)+allowance/4 || second > 4*usual+allowance {
 		alarms = append(alarms, alarmf("grows/messages", "%d and then %d, but %d without a fault", first, second, usual))
 	}
 	return alarms

@@ -29,12 +29,11 @@ var lockWorkloads = []workload{
 	contended("lock", 1, func(c *client, name string, w work) error { return c.locker.Do(c.ctx, name, w) }),
 	contended("handover", 3, func(c *client, name string, w work) error { return c.locker.Do(c.ctx, name, w) }),
 	contended("try", 1, func(c *client, name string, w work) error {
-		for {
-			err := c.locker.TryDo(c.ctx, name, w)
-			if !errors.Is(err, redlock.ErrHeld) || clock.Sleep(c.ctx, c.between(100*ms, 400*ms)) != nil {
-				return err
-			}
-		}
+		return c.tryAfter(c.between(50*ms, 250*ms), name, w)
+	}),
+	contended("ticks", 1, func(c *client, name string, w work) error { // all clients try at the same moments, like scheduled jobs
+		const interval = 300 * ms
+		return c.tryAfter(interval-c.now()%interval, name, w)
 	}),
 	contended("permits", 1, func(c *client, name string, w work) error {
 		return c.locker.Do(c.ctx, name, w, redlock.WithPermits(2))
@@ -92,7 +91,7 @@ func contended(name string, callers int, use func(c *client, name string, w work
 			for range callers {
 				c.loop(lane, ms, 100*ms, func() error {
 					err := use(c, name, c.workFor(holds[lane]))
-					if err != nil {
+					if err != nil && !errors.Is(err, errNotJudged) {
 						_ = clock.Sleep(c.ctx, time.Duration(callers)*time.Second)
 					}
 					return err
@@ -100,6 +99,17 @@ func contended(name string, callers int, use func(c *client, name string, w work
 			}
 		})
 	}}
+}
+
+// tryAfter makes one attempt after a pause. Who wins is a matter of chance, so a refusal is not judged.
+func (c *client) tryAfter(pause time.Duration, name string, w work) error {
+	if err := clock.Sleep(c.ctx, pause); err != nil {
+		return err
+	}
+	if err := c.locker.TryDo(c.ctx, name, w); !errors.Is(err, redlock.ErrHeld) {
+		return err
+	}
+	return errNotJudged
 }
 
 // newElector limits the backoff after a lost term to one unit. The default is longer than a run.
@@ -143,6 +153,7 @@ func tryFullSemaphore(c *client) {
 	for range share {
 		c.repeat(0, 100*ms, func() {
 			_ = c.locker.Do(c.ctx, name, func(ctx context.Context, _ *redlock.Lease) error { <-ctx.Done(); return nil }, permits)
+			_ = clock.Sleep(c.ctx, time.Second) // the call has failed
 		})
 	}
 	c.loop("home", 500*ms, 1500*ms, func() error {
@@ -177,7 +188,9 @@ func inTurns(name string, least, most time.Duration, opts ...redlock.AcquireOpti
 			try(redlock.WithShared()),
 			try(redlock.WithHomeFirst()),
 			try(redlock.WithPermits(1)),
-			func() error { return l.Do(c.ctx, name, idle, append(opts[:len(opts):len(opts)], redlock.WithMaxWait(100*ms))...) },
+			func() error {
+				return l.Do(c.ctx, name, idle, append(opts[:len(opts):len(opts)], redlock.WithMaxWait(100*ms))...)
+			},
 			func() error {
 				all, err := l.TryAcquireAll(c.ctx, []string{name, name + "+"}, opts...)
 				if err != nil {

@@ -43,7 +43,7 @@ const unfinished time.Duration = math.MaxInt64
 // oneClient is the suffix of a lane whose calls are not meant to be spread over the clients.
 const oneClient = "/one"
 
-// errNotJudged is the result of a call whose client has crashed, or whose task was lost with the server's data.
+// errNotJudged is the result of a call that says nothing about progress, for example because its client has crashed.
 var errNotJudged = errors.New("the call is not judged")
 
 // A score says how one lane did in one phase.

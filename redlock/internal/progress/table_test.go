@@ -111,7 +111,13 @@ func currentPart(t *testing.T, rows []row) row {
 
 // repaired has a case for each fault that the table has found in the product.
 var repaired = []struct{ name, id string }{
-	// REPAIRED
+	{"late-node", "5/ticks/slow400"},
+	{"cut-off-client", "3/lock/one:cut"},
+	{"growing-heap", "1/arrivals/frozen"},
+	{"own-leftover", "1/private/proxy-restarts"},
+	{"idle-connection", "1/sparse-short-ttl/idle-drop"},
+	{"useless-releases", "3/private/loading"},
+	{"crowd", "3far/lock/crowd:dead"},
 }
 
 func TestProgress_RepairedFaults(t *testing.T) {

@@ -63,13 +63,8 @@ type client struct {
 func play(t *testing.T, top topology, load workload, f fault, seed uint64, traced bool) *result {
 	r := &result{unit: load.unit, crowd: f.crowd}
 	synctest.Test(t, func(*testing.T) {
-		time.Sleep(26 * 365 * 24 * time.Hour) // a bubble starts in 2000, but the queue needs times with 16 digits
-		w := &world{
-			topology: top, load: load, seed: seed, traced: traced, start: time.Now(),
-			rand: rand.New(rand.NewPCG(seed, 1)), shared: map[string]any{},
-		}
+		w := newWorld(top, load, seed, traced)
 		defer w.close()
-		w.addServers()
 		for seat := range seats {
 			w.addClient(seat)
 		}
@@ -86,6 +81,17 @@ func play(t *testing.T, top topology, load workload, f fault, seed uint64, trace
 		r.calls, r.falseAnswers = slices.Clone(w.calls), slices.Clone(w.falseAnswers)
 	})
 	return r
+}
+
+// newWorld starts the servers. The caller is in a bubble.
+func newWorld(top topology, load workload, seed uint64, traced bool) *world {
+	time.Sleep(26 * 365 * 24 * time.Hour) // a bubble starts in 2000, but the queue needs times with 16 digits
+	w := &world{
+		topology: top, load: load, seed: seed, traced: traced, start: time.Now(),
+		rand: rand.New(rand.NewPCG(seed, 1)), shared: map[string]any{},
+	}
+	w.addServers()
+	return w
 }
 
 func (w *world) addServers() {
@@ -200,11 +206,14 @@ func (w *world) trace(format string, args ...any) {
 }
 
 // homed returns a name that begins with prefix, and whose preferred node has the index home.
-func (w *world) homed(prefix string, home int) string {
+func (w *world) homed(prefix string, home int) string { return nameWithHome(prefix, home, w.nodes) }
+
+// nameWithHome returns a name that begins with prefix. home is the position of its preferred node among the sorted node names.
+func nameWithHome(prefix string, home, nodes int) string {
 	for i := 0; ; i++ {
 		name, h := fmt.Sprint(prefix, i), fnv.New32a()
 		_, _ = h.Write([]byte(name))
-		if int(h.Sum32()%uint32(w.nodes)) == home {
+		if int(h.Sum32()%uint32(nodes)) == home {
 			return name
 		}
 	}

@@ -1,0 +1,108 @@
+package quorum_test
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/quorumlock/quorumlock/quorum"
+	"github.com/quorumlock/quorumlock/quorum/memnode"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
+)
+
+// useForAWhile acquires and releases other keys, so that the engine learns how its nodes behave.
+func useForAWhile(t *testing.T, e *quorum.Engine) {
+	t.Helper()
+	for range 5 {
+		claim, err := e.Acquire(t.Context(), "other", time.Now().String(), terms)
+		testkit.Must(t, err)
+		testkit.Must(t, claim.Release(t.Context(), 0))
+		time.Sleep(sec)
+	}
+}
+
+func TestHome_SkipsImpairedNodeUntilItRecovers(t *testing.T) {
+	type fault struct{ begin, end func(*memnode.Node) }
+	refuse := func(err error) func(*memnode.Node) { return func(n *memnode.Node) { n.Refuse(err) } }
+	delay := func(d time.Duration) func(*memnode.Node) { return func(n *memnode.Node) { n.Delay(d, d) } }
+	inBubbles(t, map[string]fault{
+		"frozen":    {(*memnode.Node).Pause, (*memnode.Node).Resume},
+		"slow":      {delay(100 * ms), delay(ms / 2)},
+		"rejecting": {refuse(&quorum.NodeError{Code: "LOADING", Err: errors.New("LOADING")}), refuse(nil)},
+	}, func(t *testing.T, f fault) {
+		e, nodes := ranked(t)
+		for _, n := range nodes {
+			delay(ms / 2)(n)
+		}
+		useForAWhile(t, e)
+		for want, change := range []func(*memnode.Node){func(*memnode.Node) {}, f.begin, f.end} {
+			change(nodes[0])
+			useForAWhile(t, e)
+			if got := e.Rank("job", e.Home("job")); got != want%2 {
+				t.Errorf("in phase %d, the home has rank %d, want %d", want, got, want%2)
+			}
+		}
+	})
+}
+
+func TestLookAtAll_SendsOnlyTrialRequestsToNodeThatIsDown(t *testing.T) {
+	onFleet(t, 3, func(t *testing.T, f *fleet) {
+		f.reply(1, func(quorum.Op, func() quorum.Answer) quorum.Answer { return quorum.Answer{Err: errors.New("down")} })
+		for range 100 {
+			_, err := f.LookAtAll(t.Context(), []string{key}, terms.Timeout)
+			testkit.Must(t, err)
+			time.Sleep(ms)
+		}
+		if n := len(f.taps[0].asked()); n > 5 {
+			t.Errorf("the node that is down got %d of 100 requests, want at most 5", n)
+		}
+	})
+}
+
+// Each case leaves the value "mine" on every node, while the engine is still trying to remove it.
+func TestOwnLeftover_IsNoHolder(t *testing.T) {
+	loseReplies := func(f *fleet, params quorum.Terms) {
+		answer := func(how func(op quorum.Op, ask func() quorum.Answer) quorum.Answer) {
+			for i := range f.taps {
+				f.reply(i+1, how)
+			}
+		}
+		answer(func(op quorum.Op, ask func() quorum.Answer) quorum.Answer {
+			if op.Kind == quorum.Acquire {
+				ask()
+			}
+			return quorum.Answer{Err: errors.New("connection reset")}
+		})
+		f.acquireFails("mine", params)
+		synctest.Wait()
+		answer(func(_ quorum.Op, ask func() quorum.Answer) quorum.Answer { return ask() })
+	}
+	reader := terms
+	reader.Shared = true
+	inBubbles(t, map[string]func(*fleet){
+		"the replies were lost":            func(f *fleet) { loseReplies(f, terms) },
+		"the replies to a reader are lost": func(f *fleet) { loseReplies(f, reader) },
+		"the caller gave up": func(f *fleet) {
+			for _, p := range f.taps {
+				p.delayAnswersOnly(quorum.Acquire, 100*ms)
+			}
+			ctx, cancel := context.WithTimeout(f.t.Context(), 10*ms)
+			defer cancel()
+			if _, err := f.Acquire(ctx, key, "mine", terms); err == nil {
+				f.t.Fatal("the first attempt has succeeded")
+			}
+		},
+	}, func(t *testing.T, fail func(*fleet)) {
+		f := newFleet(t, 3)
+		fail(f)
+		seen, err := f.LookAtAll(t.Context(), []string{key}, terms.Timeout)
+		if err != nil || seen[0].Verdict != quorum.Free {
+			t.Errorf("LookAtAll() = %+v, %v; want a free key", seen, err)
+		}
+		f.release(f.acquire("next"))
+		time.Sleep(2 * terms.Timeout)
+		f.wantValues("- - -", "in the end")
+	})
+}
