@@ -277,7 +277,7 @@ func WithoutToken() LeaseOption {
 }
 
 // WithHomeFirst sends the request to the lock's home node first, and to the other nodes only if the home node grants the
-// lock. The home node is the preferred node for a name, and is the same for all clients. The option prevents split votes
+// lock. The home node is the preferred node for a name, on which clients normally agree. The option prevents split votes
 // when many callers try at the same moment, for example when a cache entry has expired. The winner needs one more round
 // trip. If the home node refuses a call that does not wait, such as TryAcquire, the call checks on further nodes whether
 // the lock is really held, and tries to acquire it if not. Under contention, waiting calls query the home node first even
