@@ -175,8 +175,11 @@ func TestProveServers_HeapDoesNotGrowWhileOnlyServerIsFrozen(t *testing.T) {
 	n := 0
 	heapAfter := func(length time.Duration) float64 {
 		var callers sync.WaitGroup
-		for start, first := time.Now(), n; time.Since(start) < length; time.Sleep(5 * ms) {
-			for ; n-first < int(time.Since(start)/ms); n++ {
+		for start, last := time.Now(), time.Now(); time.Since(start) < length; time.Sleep(20 * ms) {
+			due := time.Since(last) / ms
+			last = last.Add(due * ms)
+			for range min(due, 250) { // a burst after a stall of the machine would leave the runtime with more goroutine records
+				n++
 				name := fmt.Sprint("job", n)
 				callers.Go(func() {
 					ctx, cancel := context.WithTimeout(t.Context(), 200*ms)
