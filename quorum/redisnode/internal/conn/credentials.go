@@ -37,11 +37,14 @@ func (w *credentialsWatcher) Subscribe(l auth.CredentialsListener) (auth.Credent
 func (w *credentialsWatcher) SubscribeWithContext(
 	ctx context.Context, _ auth.CredentialsListener,
 ) (credentials auth.Credentials, unsubscribe auth.UnsubscribeFunc, err error) {
-	if cancelable, is := w.provider.(auth.ContextStreamingCredentialsProvider); is {
-		credentials, unsubscribe, err = cancelable.SubscribeWithContext(ctx, w)
-	} else {
-		credentials, unsubscribe, err = w.provider.Subscribe(w)
-	}
+	err = credentialsProvider.Call(func() (err error) {
+		if cancelable, is := w.provider.(auth.ContextStreamingCredentialsProvider); is {
+			credentials, unsubscribe, err = cancelable.SubscribeWithContext(ctx, w)
+		} else {
+			credentials, unsubscribe, err = w.provider.Subscribe(w)
+		}
+		return err
+	})
 	if err == nil {
 		w.record(&w.used, loginOf(credentials))
 	}

@@ -35,7 +35,7 @@ func Address(opts *redis.Options) (network, addr string) {
 // go-redis stays off, including those that a later version adds.
 func Tune(opts *redis.Options) *redis.Options {
 	network, addr := Address(opts)
-	return &redis.Options{
+	return guardCallbacks(&redis.Options{
 		Network: network, Addr: addr, NodeAddress: opts.NodeAddress, DB: opts.DB,
 		Dialer: opts.Dialer, TLSConfig: opts.TLSConfig, Protocol: opts.Protocol, OnConnect: opts.OnConnect,
 		Username: opts.Username, Password: opts.Password, AuthEmptyPassword: opts.AuthEmptyPassword,
@@ -59,7 +59,7 @@ func Tune(opts *redis.Options) *redis.Options {
 		PoolSize:                 1,
 		PipelinePoolSize:         -1,
 		MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled},
-	}
+	})
 }
 
 // goRedisOptions are the option types of go-redis, which repeat most of their fields without sharing a type.

@@ -15,6 +15,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/quorumlock/quorumlock/internal/usercode"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/lookup"
 )
 
@@ -227,7 +228,11 @@ func (d *Dialer) openAddress(ctx context.Context, network, addr string, p *Progr
 
 // dialAddress opens a connection to addr, with TLS if the options have it.
 func (d *Dialer) dialAddress(ctx context.Context, network, addr string, p *Progress) (net.Conn, error) {
-	c, err := d.dial(p.traceDial(ctx, d.usesTLS), network, addr)
+	var c net.Conn
+	err := usercode.Func{Name: "redlock: a Dialer"}.Call(func() (err error) {
+		c, err = d.dial(p.traceDial(ctx, d.usesTLS), network, addr)
+		return err
+	})
 	if err == nil && d.secure != nil {
 		return d.handshake(ctx, c, addr)
 	}

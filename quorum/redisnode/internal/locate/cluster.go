@@ -27,7 +27,7 @@ func OnCluster(seeds []string, tag string, opts *redis.Options) *Source {
 func clusterLookup(
 	seeds []string, opts *redis.Options, convert func(slots []redis.ClusterSlot, asked string) (lookup.Reply, error),
 ) (lookup.Config, *informants) {
-	i, onConnect := newInformants(opts), opts.OnConnect
+	i, onConnect := newInformants(opts), conn.GuardOnConnect(opts.OnConnect)
 	request := func(ctx context.Context, client *redis.Client) (lookup.Reply, error) {
 		cn := client.Conn()
 		defer func() { _ = cn.Close() }() // only returns the connection to the client
