@@ -116,15 +116,25 @@ var errDebris = errors.New("still has the key of an earlier attempt of this clie
 
 // noteDebris records the node's debris before the acquire q is sent. A value that has refused q before stays on record, because it
 // cannot have become a holder's.
+//
+// All readers look alike, so a reader's debris is only a suspect. It never refuses another reader. And a repeated acquire ignores the
+// readers that have failed since the first one, or else a steady stream of them would hide the real readers.
 func (q *request) noteDebris() {
 	c := q.round.claim
-	known := slices.DeleteFunc(q.debris, func(v debrisView) bool { return v.entry.shared })
-	q.debris = append(known, c.engine.peers[q.node].debris.under(c.key)...)
+	current := slices.DeleteFunc(c.engine.peers[q.node].debris.under(c.key), func(v debrisView) bool {
+		isNew := !slices.ContainsFunc(q.debris, func(known debrisView) bool { return known.entry == v.entry })
+		return v.entry.shared && (c.params.Shared || q.sweeps > 0 && isNew)
+	})
+	q.debris = append(slices.DeleteFunc(q.debris, func(v debrisView) bool { return v.entry.shared }), current...)
 }
 
 // sweep handles a reply to the acquire q like roundOp.handleReply. If debris may have caused the reply, sweep repeats the acquire after
 // the debris's next release. It sends no release itself, because the operations on one value must not overlap.
 func (q *request) sweep(ans Answer) (vote Answer, done bool) {
+	if ans.Verdict == Other { // a release that was in flight when q was sent may have failed since
+		c := q.round.claim
+		q.debris = append(q.debris, slices.DeleteFunc(c.engine.peers[q.node].debris.under(c.key), func(v debrisView) bool { return v.entry.shared })...)
+	}
 	q.debris = slices.DeleteFunc(q.debris, func(v debrisView) bool {
 		return !v.entry.mayCause(ans) || v.entry.shared && v.released && q.sweeps > 0 // the remaining readers are real
 	})

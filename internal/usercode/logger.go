@@ -30,7 +30,9 @@ func (g guarded) Handle(ctx context.Context, record slog.Record) error {
 	return nil
 }
 
-func (g guarded) WithAttrs(attrs []slog.Attr) slog.Handler { return guarded{g.handler.WithAttrs(attrs)} }
+func (g guarded) WithAttrs(attrs []slog.Attr) slog.Handler {
+	return guarded{g.handler.WithAttrs(attrs)}
+}
 
 func (g guarded) WithGroup(name string) slog.Handler { return guarded{g.handler.WithGroup(name)} }
 

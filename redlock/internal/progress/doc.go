@@ -12,7 +12,7 @@
 // seeds. A false answer counts at once.
 //
 //	go test -skip TestProve ./redlock/internal/progress                 # one case for each repaired fault
-//	go test -short -run TestProve ./redlock/internal/progress           # a part of the table, which changes every hour
+//	go test -short -run TestProve ./redlock/internal/progress           # a part of the table, which changes with each commit
 //	REDLOCK_PROVE=1 go test -v -timeout 60m ./redlock/internal/progress # the whole table
 //
 // To study one case, select it with -run. -seed sets the first seed, -scores prints what each lane has achieved, and -trace prints

@@ -3,8 +3,10 @@ package progress
 import (
 	"flag"
 	"fmt"
+	"hash/crc32"
 	"log/slog"
 	"os"
+	"os/exec"
 	"runtime/debug"
 	"slices"
 	"strings"
@@ -18,7 +20,7 @@ import (
 
 var (
 	firstSeed = flag.Uint64("seed", 1, "seed of the network and of the workloads in the first run of each case")
-	part      = flag.Int("part", -1, "the part of the table to run without REDLOCK_PROVE; by default, it changes every hour")
+	part      = flag.Int("part", -1, "the part of the table to run without REDLOCK_PROVE; by default, it changes with each commit")
 	scoring   = flag.Bool("scores", false, "print the scores of each lane")
 	tracing   = flag.Bool("trace", false, "print each call, and each operation on a key")
 )
@@ -99,8 +101,9 @@ func currentPart(t *testing.T, rows []row) row {
 	}
 	n := *part
 	if n < 0 {
-		const stride = 101 // a prime, so that consecutive hours get different topologies, and every part has its turn
-		n = int(time.Now().Unix() / 3600 * stride % int64(len(parts)))
+		// The part follows from the committed files, so that it changes with each commit, but the same commit never turns red later.
+		tree, _ := exec.CommandContext(t.Context(), "git", "rev-parse", "HEAD^{tree}").Output() // outside a checkout, part 0 runs
+		n = int(crc32.ChecksumIEEE(tree) % uint32(len(parts)))
 	}
 	if n >= len(parts) {
 		t.Fatalf("-part %d: want less than %d", n, len(parts))

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"slices"
 	"time"
+
+	"github.com/quorumlock/quorumlock/quorum"
 )
 
 // A NAT gateway or a load balancer may forget a connection that is idle, and then discard or reset whatever is sent on it. The
@@ -13,7 +15,7 @@ import (
 // idleAfter is how long a connection must have carried no lock operation before it is in doubt.
 const idleAfter = time.Second
 
-// doubtIfIdle is called when a request is queued whose deadline is the earliest. The caller holds mu.
+// doubtIfIdle is called when a request is queued that may be the first after an idle period. The caller holds mu.
 func (p *Pipe) doubtIfIdle(deadline, now time.Time) {
 	l := p.link
 	if l == nil || l.doubtAfter == 0 && now.Sub(l.used) < idleAfter {
@@ -31,6 +33,11 @@ func (l *link) patience() time.Duration {
 // resendInFlight queues the requests in flight on the main connection to be sent on the next one. The server may have executed
 // their first copies, or may still do so, which their answers report as quorum.Answer.Resent. The caller holds mu.
 func (p *Pipe) resendInFlight() {
+	for _, b := range p.box.flight {
+		if slices.ContainsFunc(b.requests, evictsReaders) {
+			return
+		}
+	}
 	for _, b := range p.box.takeInFlight() {
 		again := slices.DeleteFunc(slices.Clone(b.requests), func(r *request) bool { return r.settled }) // a writer may still read b
 		for _, r := range again {
@@ -38,4 +45,9 @@ func (p *Pipe) resendInFlight() {
 		}
 		p.box.repeat(again, false)
 	}
+}
+
+// evictsReaders reports whether r removes all readers of a key. A second copy could remove readers that have arrived since the first.
+func evictsReaders(r *request) bool {
+	return r.op.Kind == quorum.Release && r.op.Value == quorum.SharedValue
 }

@@ -147,10 +147,10 @@ func (o *outbox) request() *request {
 }
 
 // recycle returns requests to the pool. Their answers must have been delivered, and no batch may still use them. Requests
-// from Ask are skipped, because Ask still refers to them.
+// from Ask are skipped, because Ask still refers to them. So are resent requests, which the old connection's writer may still read.
 func (o *outbox) recycle(answered []*request) {
 	for _, r := range answered {
-		if r.pooled && len(o.free) < maxPooled {
+		if r.pooled && !r.mayHaveRun && len(o.free) < maxPooled {
 			*r = request{}
 			o.free = append(o.free, r)
 		}

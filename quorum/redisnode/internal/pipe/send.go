@@ -160,8 +160,9 @@ func (p *Pipe) takeBatch(l *link, now time.Time) *batch {
 	p.writing = true
 	p.wakeBy(now.Add(suspectAfter), now)
 	for _, r := range b.requests {
-		if r.op.NotAfter != 0 && needs.Of(&r.op).Deadline && r.limit == 0 {
-			r.limit, r.slack = p.offset.Limit(r.op.NotAfter, sent)
+		if r.op.NotAfter != 0 && needs.Of(&r.op).Deadline && (r.limit == 0 || r.mayHaveRun) { // a resend may reach another server
+			limit, slack := p.offset.Limit(r.op.NotAfter, sent)
+			r.limit, r.slack = limit, max(r.slack, slack)
 		}
 	}
 	return b

@@ -79,6 +79,8 @@ func (p *Pipe) submit(requests ...*request) {
 			p.dueAt = r.deadline
 			p.wakeBy(p.dueAt, now)
 			p.doubtIfIdle(r.deadline, now)
+		} else if r.deadline.Sub(p.dueAt) > idleAfter { // after a freeze of the process, the timer may not have cleared dueAt yet
+			p.doubtIfIdle(r.deadline, time.Now())
 		}
 	}
 	p.joinRequests()
