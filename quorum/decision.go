@@ -33,6 +33,8 @@ type decision struct {
 	mu sync.Mutex
 	// replies counts the votes that are not failures.
 	replies int32
+	// quorumAfter is how long a quorum of the nodes took to reply, if that left the outcome open. Otherwise it is 0.
+	quorumAfter time.Duration
 	// counted has a bit for each node whose vote has been counted. The bits suffice for up to maxTracked nodes.
 	counted uint64
 	// voteCounter is set to nil once the outcome is known or await has given up. Later votes are ignored.
@@ -72,7 +74,7 @@ func (d *decision) post(v vote) {
 		if over, then = d.voteCounter.count(v); over {
 			d.voteCounter, d.timed = nil, v.wasSent && v.answer.Answered()
 		} else {
-			d.noteOpen(v.answer.Answered())
+			d.noteOpen(v)
 		}
 	}
 	d.mu.Unlock()
@@ -90,9 +92,11 @@ func (d *decision) post(v vote) {
 }
 
 // noteOpen records a vote that has left the outcome open, and wakes the caller if a majority has replied. The caller holds mu.
-func (d *decision) noteOpen(replied bool) {
-	if replied {
-		d.replies++
+func (d *decision) noteOpen(v vote) {
+	if v.answer.Answered() {
+		if d.replies++; v.wasSent && int(d.replies) == d.engine.need {
+			d.quorumAfter = d.engine.clock.Now().Sub(d.started)
+		}
 	}
 	if size := len(d.engine.peers); int(d.replies) >= Majority(size) && size <= maxTracked {
 		signal(d.news)
