@@ -1,6 +1,7 @@
 package exceptions
 
 import (
+	"log/slog"
 	"os"
 	"slices"
 	"testing"
@@ -16,6 +17,7 @@ import (
 
 func TestMain(m *testing.M) {
 	logging.Disable() // the faults cause errors
+	slog.SetDefault(slog.New(slog.DiscardHandler))
 	os.Exit(quorumtest.LeakFree(m))
 }
 
