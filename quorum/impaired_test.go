@@ -75,7 +75,7 @@ func TestOwnLeftover_IsNoHolder(t *testing.T) {
 			}
 			return quorum.Answer{Err: errors.New("connection reset")}
 		})
-		f.acquireFails("mine", params)
+		_ = f.acquireFails("mine", params)
 		synctest.Wait()
 		answer(func(_ quorum.Op, ask func() quorum.Answer) quorum.Answer { return ask() })
 	}

@@ -176,9 +176,9 @@ func TestProveServers_HeapDoesNotGrowWhileOnlyServerIsFrozen(t *testing.T) {
 	heapAfter := func(length time.Duration) float64 {
 		var callers sync.WaitGroup
 		for start, last := time.Now(), time.Now(); time.Since(start) < length; time.Sleep(20 * ms) {
-			due := time.Since(last) / ms
-			last = last.Add(due * ms)
-			for range min(due, 250) { // a burst after a stall of the machine would leave the runtime with more goroutine records
+			due := time.Since(last).Truncate(ms)
+			last = last.Add(due)
+			for range min(due.Milliseconds(), 250) { // a burst after a stall of the machine would leave the runtime with more goroutine records
 				n++
 				name := fmt.Sprint("job", n)
 				callers.Go(func() {

@@ -71,8 +71,8 @@ func play(t *testing.T, top topology, load workload, f fault, seed uint64, trace
 		time.Sleep(load.unit/5 + w.between(0, time.Second))
 		w.trace("the fault begins")
 		heal := f.begin(w)
-		for i, tenths := range []time.Duration{steady: 3, halfway: 10, healed: 10, settled: 15, over: 10} {
-			time.Sleep(tenths * load.unit / 10)
+		for i, tenths := range []int{steady: 3, halfway: 10, healed: 10, settled: 15, over: 10} {
+			time.Sleep(time.Duration(tenths) * load.unit / 10)
 			if r.samples[i] = w.sample(); i == healed {
 				w.trace("the fault ends")
 				heal()
