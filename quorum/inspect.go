@@ -115,39 +115,48 @@ func preferBusy(earlier, later error) error {
 // majority has the same value, which means that the lock is held, and [Free] otherwise. A Free answer has a Holder if fewer
 // nodes have a value, so that an acquire may still fail. Missing replies are no error, and count as Free.
 func (e *Engine) LookAtAll(ctx context.Context, keys []string, timeout time.Duration) ([]Answer, error) {
-	most := slices.Repeat([]Answer{{Verdict: Free}}, len(keys))
 	if len(keys) == 0 {
-		return most, nil
+		return []Answer{}, nil
 	}
 	if err := e.begin(); err != nil {
 		return nil, err
 	}
 	defer e.calls.Done()
 	ops, order, _ := e.planPeek(keys)
-	var seen [][]Answer
-	// Wait only briefly at first. If no majority replies in that time, try again with the full timeout.
+	need := Majority(len(order))
+	var most []Answer
+	// Wait only briefly at first. Try again with the full timeout if no majority replies in that time, or if the missing nodes decide
+	// whether any key is free. A node that has lost its data would otherwise make every key seem to be worth an attempt.
 	for _, wait := range []time.Duration{e.latency.HedgeDelay(timeout), timeout} {
-		var err error
-		seen, err = e.peek(ctx, order, ops, timeout, wait, nil)
+		seen, err := e.peek(ctx, order, ops, timeout, wait, nil)
 		switch {
 		case ctx.Err() != nil:
 			return nil, ContextError(ctx)
 		case errors.Is(err, ErrClosed):
 			return nil, ErrClosed
 		}
-		if len(seen) >= Majority(len(order)) {
+		most = combineViews(seen, len(keys), need)
+		isUnused := func(ans Answer) bool { return ans.Verdict == Free && ans.Holder == "" }
+		inDoubt := !slices.ContainsFunc(most, isUnused) && slices.ContainsFunc(most, func(ans Answer) bool { return ans.Verdict == Free })
+		if len(seen) == len(order) || len(seen) >= need && !inDoubt {
 			break
 		}
 	}
-	for i := range keys {
-		answers, nodes := plurality.Of(seen, func(answers []Answer) (string, bool) { return otherValue(answers[i]) })
-		if nodes >= Majority(len(order)) {
+	return most, nil
+}
+
+// combineViews returns the result of LookAtAll. views has the replies of each node for all keys.
+func combineViews(views [][]Answer, keys, need int) []Answer {
+	most := slices.Repeat([]Answer{{Verdict: Free}}, keys)
+	for i := range most {
+		answers, nodes := plurality.Of(views, func(answers []Answer) (string, bool) { return otherValue(answers[i]) })
+		if nodes >= need {
 			most[i] = answers[i]
 		} else if nodes > 0 {
 			most[i].Holder = answers[i].Holder
 		}
 	}
-	return most, nil
+	return most
 }
 
 // planPeek returns the Inspect operations for keys, and the order in which to try the nodes. order starts with the healthy

@@ -120,6 +120,7 @@ var repaired = []struct{ name, id string }{
 	{"own-leftover", "1/private/proxy-restarts"},
 	{"idle-connection", "1/sparse-short-ttl/idle-drop"},
 	{"useless-releases", "3/private/loading"},
+	{"forgetful-scan", "3/full-semaphore/restart:slow400"},
 	{"crowd", "3far/lock/crowd:dead"},
 }
 
