@@ -84,10 +84,10 @@ func TestNewConnector_OverridesRetryPoolAndTimeoutOptions(t *testing.T) {
 // go-redis drops an experimental option.
 var (
 	// copiedOptions keep the application's value, and adaptedOptions depend on it.
-	copiedOptions = strings.Fields(`Network Addr NodeAddress DB Dialer TLSConfig Protocol OnConnect Username Password
-		AuthEmptyPassword CredentialsProvider CredentialsProviderContext StreamingCredentialsProvider ConnMaxLifetime
+	copiedOptions = strings.Fields(`Network Addr NodeAddress DB Dialer TLSConfig Protocol Username Password
+		AuthEmptyPassword CredentialsProvider StreamingCredentialsProvider ConnMaxLifetime
 		ConnMaxIdleTime ClientName IdentitySuffix DisableIdentity DialTimeout ReadTimeout`)
-	adaptedOptions = strings.Fields(`DisableIndentity OTelRecorder`)
+	adaptedOptions = strings.Fields(`DisableIndentity OTelRecorder OnConnect CredentialsProviderContext`)
 	// ignoredOptions concern retries, pools and commands, which a node leaves to no go-redis client.
 	ignoredOptions = strings.Fields(`MaxRetries MinRetryBackoff MaxRetryBackoff DialerRetries DialerRetryTimeout DialerRetryBackoff
 		WriteTimeout ContextTimeoutEnabled ReadBufferSize WriteBufferSize PipelineReadBufferSize PipelineWriteBufferSize
