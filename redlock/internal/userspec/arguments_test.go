@@ -156,6 +156,9 @@ var lockArguments = map[string]argumentRow{
 	"redlock.Locker.Resume": func(r *request) []any {
 		return r.holds("job", must(r.locker.Resume(r.ctx, r.String(must(must(r.locker.Acquire(r.ctx, "job")).Detach())))))
 	},
+	"redlock.Locker.ConfirmTicket": func(r *request) []any {
+		return all(r.locker.ConfirmTicket(r.ctx, r.String(must(r.locker.Acquire(r.ctx, "job")).Ticket())))
+	},
 	"redlock.Locker.Recover": func(r *request) []any {
 		must(must(r.locker.Acquire(r.ctx, "job", redlock.WithHolder("me"))).Detach())
 		return r.holds("job", must(r.locker.Recover(r.ctx, r.String("job"), redlock.WithHolder(r.String("me")))))

@@ -184,6 +184,8 @@ func TestLifecycle_CanceledContextEndsAllButCleanup(t *testing.T) {
 		switch {
 		case name == "redlock.Locker.Resume" && err != nil && strings.Contains(err.Error(), "ticket"):
 			_, err = a.locker.Resume(canceled(), must(a.locker.Acquire(a.ctx, "job")).Ticket())
+		case name == "redlock.Locker.ConfirmTicket" && err != nil && strings.Contains(err.Error(), "ticket"):
+			_, err = a.locker.ConfirmTicket(canceled(), must(a.locker.Acquire(a.ctx, "job")).Ticket())
 		case name == "gateway.Gateway.Shutdown" && err == nil: // an idle Gateway may finish before it looks at the context
 			return
 		}
