@@ -154,11 +154,12 @@ func TestProveGroupQuarantine_ExtendIssuesNoToken(t *testing.T) {
 	f.a.expect(t, "LOCK.ACQUIRE job one 100000", ":1")
 	token := f.a.expect(t, "LOCK.TOKEN job one", ":")
 	f.reconnectReplica(t)
+	f.a.expect(t, "LOCK.TOKEN job one", token)
 	f.b.expect(t, "LOCK.EXTEND job one 100000", ":1")
 	if counter := f.Members[0].Client.Get(t.Context(), "redlock:token:job").Val(); ":"+counter != token {
 		t.Errorf("the token counter is %s, want it unchanged at %s", counter, token)
 	}
-	f.a.expect(t, "LOCK.TOKEN job one", token)
+	f.a.expect(t, "LOCK.TOKEN job one", inQuarantine) // the extension has replaced the value
 	f.b.expect(t, "LOCK.TOKEN job one", inQuarantine)
 	f.b.endQuarantine(t)
 	if later := f.b.expect(t, "LOCK.TOKEN job one", ":"); len(later) < len(token) || len(later) == len(token) && later <= token {

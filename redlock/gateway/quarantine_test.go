@@ -305,30 +305,32 @@ func TestRepeatedAcquire_KeepsEarlierValueOnNodeThatMissedIt(t *testing.T) {
 	})
 }
 
-// The check of a lock with RENEW may reach another gateway.
-func TestQuarantineOfIndependentNodes_ExtensionAtOtherGatewayKeepsValueIfAllNodesHaveIt(t *testing.T) {
+// A release that has failed can be pending on all nodes.
+func TestQuarantineOfIndependentNodes_ExtensionReplacesValueThatAllNodesHave(t *testing.T) {
 	for _, kind := range []string{"", " PERMITS 2"} {
 		inVirtualTime(t, func(t *testing.T, f *fleet) {
-			f.restartableClient().expect(t, "LOCK.ACQUIRE job ann 100000 RENEW"+kind, ":1")
+			f.restartableClient().expect(t, "LOCK.ACQUIRE job ann 100000"+kind, ":1")
 			f.restart(5, 0)
 			value := f.nodes[0].Keys()[0].Value
 			f.restartableClient().expect(t, "LOCK.EXTEND job ann 200000"+kind, ":1")
-			if synctest.Wait(); f.nodes[0].Keys()[0].Value != value {
-				t.Errorf("the extension%s has replaced the value", kind)
+			if synctest.Wait(); f.nodes[0].Keys()[0].Value == value {
+				t.Errorf("the extension%s has kept the value", kind)
 			}
 		})
 	}
 }
 
 func TestQuarantineOfIndependentNodes_ReleaseFindsValueThatOtherGatewayHasReplaced(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, f *fleet) {
-		first := f.restartableClient()
-		first.expect(t, "LOCK.ACQUIRE job ann 100000", ":1")
-		f.restart(5, 1)
-		f.restartableClient().expect(t, "LOCK.EXTEND job ann 200000", ":1")
-		first.expect(t, "LOCK.RELEASE job ann", ":1")
-		if n := f.nodesKeeping(0); n > 0 {
-			t.Errorf("%d nodes still have a key after the release", n)
-		}
-	})
+	for emptied := range 2 {
+		inVirtualTime(t, func(t *testing.T, f *fleet) {
+			first := f.restartableClient()
+			first.expect(t, "LOCK.ACQUIRE job ann 100000", ":1")
+			f.restart(5, emptied)
+			f.restartableClient().expect(t, "LOCK.EXTEND job ann 200000", ":1")
+			first.expect(t, "LOCK.RELEASE job ann", ":1")
+			if synctest.Wait(); f.nodesKeeping(0) > 0 {
+				t.Errorf("%d nodes emptied: %d nodes still have a key after the release", emptied, f.nodesKeeping(0))
+			}
+		})
+	}
 }

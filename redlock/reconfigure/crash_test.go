@@ -106,12 +106,19 @@ func TestRun_DrainsOnlyRemovedNodeThatForgotItsRemoval(t *testing.T) {
 
 func TestRun_RefusesOutdatedOldList(t *testing.T) {
 	t.Parallel()
-	for size, want := range map[int]string{1: "is in use as one of 3 nodes", 3: "another change has drained most nodes"} {
-		old := newSavingFleet(t, size, maxTTL)
+	const replaced = "another change has drained most nodes"
+	for _, tc := range []struct {
+		size, stopped int
+		want          string
+	}{{1, 0, "is in use as one of 3 nodes"}, {3, 0, replaced}, {3, 1, replaced}} {
+		old := newSavingFleet(t, tc.size, maxTTL)
 		testkit.Must(t, reconfigure.Run(t.Context(), settings(old, append(quorumtest.Fleet(t, 2), old[0]))))
+		for _, server := range old[tc.size-tc.stopped:] {
+			testkit.Must(t, server.Kill())
+		}
 		err := reconfigure.Run(t.Context(), settings(old, append(quorumtest.Fleet(t, 2), old[0])))
-		if err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("Run from an outdated list of %d = %v, want %q", size, err, want)
+		if err == nil || !strings.Contains(err.Error(), tc.want) {
+			t.Errorf("Run from an outdated list of %d with %d stopped = %v, want %q", tc.size, tc.stopped, err, tc.want)
 		}
 	}
 }

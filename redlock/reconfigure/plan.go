@@ -44,9 +44,8 @@ func (f fleet) refusal() error {
 			faults = append(faults, n.wrongFleet(before, after, begun))
 		}
 	}
-	isRemoved := func(n nodeState) bool { size, has := n.Sizes["cfg"]; return n.old && n.untouched() && has && size == 0 }
-	if f.count(isRemoved) >= quorum.Majority(before) && f.count(func(n nodeState) bool { return n.old && n.untouched() && n.Open }) > 0 {
-		faults = append(faults, errors.New("another change has drained most nodes of the old list, while others grant locks: "+
+	if f.wasReplaced(silent) {
+		faults = append(faults, errors.New("another change has drained most nodes of the old list, while others are in use: "+
 			"use the clients' current list as the old list, or finish that change first"))
 	}
 	if silent >= quorum.Majority(before) {
@@ -54,6 +53,15 @@ func (f fleet) refusal() error {
 			"%d of %d old nodes are unavailable: they are a majority and might still grant locks, so restore some of them first", silent, before))
 	}
 	return errors.Join(faults...)
+}
+
+// wasReplaced reports whether another change seems to have removed a majority of the old list, and kept a node. silent is the
+// number of old nodes that do not reply, which the operator may have shut down after their removal.
+func (f fleet) wasReplaced(silent int) bool {
+	before, _ := f.sizes()
+	removed := f.count(func(n nodeState) bool { size, has := n.Sizes["cfg"]; return n.old && n.untouched() && has && size == 0 })
+	inUse := f.count(func(n nodeState) bool { return n.old && n.untouched() && (n.Open || n.Sizes["cfg"] != 0) })
+	return removed > 0 && removed+silent >= quorum.Majority(before) && inUse > 0
 }
 
 // wrongFleet returns why the node cannot take part in this change, or nil. An old node has the new size only if this change has

@@ -46,7 +46,7 @@ func TestRestart_RestartsNodesOneAtATime(t *testing.T) {
 	want := ""
 	for i, server := range servers {
 		line := p.line(p.stdout)
-		if i > 0 && strings.HasPrefix(line, all[i-1]+" gets the keys of held locks for another ") { // unless that time has passed already
+		if i > 0 && strings.HasPrefix(line, all[i-1]+" needs another ") { // unless that time has passed already
 			line = p.line(p.stdout)
 		}
 		if line != all[i]+" has saved its data and stopped" {

@@ -137,7 +137,7 @@ func (c RestartCommand) restart(ctx context.Context, env *cli.Env, nodes []*redi
 	if err := reconfigure.Restart(ctx, s); err != nil || !hasNext || time.Until(settled) <= 0 {
 		return d, err
 	}
-	say("gets the keys of held locks for another %v", time.Until(settled).Round(100*time.Millisecond))
+	say("needs another %v, so that holders can extend their locks on it", time.Until(settled).Round(100*time.Millisecond))
 	return d, clock.Sleep(ctx, time.Until(settled))
 }
 

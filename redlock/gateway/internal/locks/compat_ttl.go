@@ -92,7 +92,7 @@ func (m *Manager) setOneTTL(ctx context.Context, name string, k TTLChange) (has 
 		_, err = m.withKeyedMutex(ctx, mutex, func() (*redlock.Lease, error) {
 			has, err = m.trySetTTL(ctx, name, k)
 			if isQuarantine(err) && k.Renewal && !k.Add && !m.keepsValue(k) {
-				has, err = true, m.renewInQuarantine(ctx, OwnedLock{Name: name, Label: k.Label}, nodeTTL(k.TTL), false, validFor(ctx, k.TTL))
+				has, err = true, m.renewInQuarantine(ctx, OwnedLock{Name: name, Label: k.Label}, nodeTTL(k.TTL), validFor(ctx, k.TTL))
 			}
 			return nil, err
 		})

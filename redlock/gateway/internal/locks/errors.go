@@ -12,7 +12,7 @@ const (
 	errSlowLookup resp.Error = "TRYAGAIN finding the lock took too long, so it was not released: try again"
 	// ErrLate is the reply to a command that is not executed because its client has given up waiting for the reply.
 	ErrLate           resp.Error = "TRYAGAIN the command was delayed for too long and was not executed: try again"
-	errContested      resp.Error = "TRYAGAIN several gateways are acquiring the lock for this owner at once: try again"
+	errContested      resp.Error = "TRYAGAIN several gateways are acquiring or extending the lock for this owner at once: try again"
 	errSplit          resp.Error = "NOQUORUM no client has a majority of the lock nodes, because several clients compete for the lock or have left keys behind: try again later, or remove the keys with redlock release --force"
 	errClientGone     resp.Error = "TRYAGAIN the connection was closed before the reply, so the lock was released: try again"
 	errSlowNodes      resp.Error = "NOQUORUM the lock nodes took too long for this expiry, so the lock was released: try again later, or choose a longer expiry"

@@ -16,8 +16,11 @@ func (m *Manager) Extend(ctx context.Context, o OwnedLock, ttl time.Duration) (b
 	return m.onPermit(ctx, o, func(o OwnedLock) (bool, error) {
 		for i, began := 0, time.Now(); ; i++ {
 			held, err := m.renew(ctx, o, ttl, func(*redlock.Lease) error { return nil })
-			if !errors.Is(err, errSplit) || backOffIfUndecided(ctx, i, began, err) != nil {
+			if !errors.Is(err, errSplit) {
 				return held, err
+			}
+			if backOffIfUndecided(ctx, i, began, err) != nil {
+				return false, errContested
 			}
 		}
 	})
@@ -49,7 +52,7 @@ func (m *Manager) renew(ctx context.Context, o OwnedLock, ttl time.Duration, fin
 	}
 	switch {
 	case isQuarantine(err):
-		_, err = m.withKeyedMutex(ctx, o.Name, func() (*redlock.Lease, error) { return nil, m.renewInQuarantine(ctx, o, ttl, true, finish) })
+		_, err = m.withKeyedMutex(ctx, o.Name, func() (*redlock.Lease, error) { return nil, m.renewInQuarantine(ctx, o, ttl, finish) })
 	case lease == nil:
 		return false, err
 	default:
@@ -65,7 +68,7 @@ func (m *Manager) renew(ctx context.Context, o OwnedLock, ttl time.Duration, fin
 //
 // The owner may have released that lease through another gateway, and may hold the lock again with another value or permit. A node
 // in quarantine can have a stale copy of the cached lease, so open nodes have to confirm the lease. The exception is a lease that
-// this gateway renews, because its owner has named it by keeping the connection open.
+// this gateway renews: by keeping that connection open, the owner asserts that it still holds this very lease.
 func (m *Manager) extendCached(ctx context.Context, o OwnedLock, ttl time.Duration) (_ *redlock.Lease, err error) {
 	entry := m.find(o.Name, o.Label)
 	if entry == nil {

@@ -2,7 +2,6 @@ package locks
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"github.com/quorumlock/quorumlock/redlock"
@@ -11,24 +10,17 @@ import (
 // renewInQuarantine is renew while too many nodes are in quarantine. The caller holds the lock's keyed mutex. The new lease has no
 // token, so it is not cached.
 //
-// The value on the nodes may belong to an earlier lease of the owner, whose release is still on its way to a minority. So the value
-// is replaced, unless mayKeep is true and all nodes have extended it. Keeping it lets other gateways go on with their leases.
-func (m *Manager) renewInQuarantine(ctx context.Context, o OwnedLock, ttl time.Duration, mayKeep bool, finish func(*redlock.Lease) error) error {
+// The value on the nodes may belong to an earlier lease or attempt of the owner, whose release another gateway is still repeating.
+// So the value is replaced.
+func (m *Manager) renewInQuarantine(ctx context.Context, o OwnedLock, ttl time.Duration, finish func(*redlock.Lease) error) error {
 	opts := compatOptions(o.Label, ttl, redlock.WithStillHeld(), redlock.WithoutToken(), redlock.WithAnySlot())
 	var lease *redlock.Lease
 	err := m.confirmPermit(ctx, o, opts)
-	if err == nil && mayKeep {
-		lease, err = m.resume(ctx, o, ttl, neverLate, opts...)
-	}
-	if err == nil && (lease == nil || !m.isOnAllNodes(ctx, lease)) {
-		if lease != nil {
-			_, _ = lease.Detach() // fails only if the lease is already lost
-		}
-		if lease, err = m.locker.Recover(ctx, o.Name, opts...); err == nil {
-			m.forget(o)
-		}
+	if err == nil {
+		lease, err = m.locker.Recover(ctx, o.Name, opts...)
 	}
 	if err == nil {
+		m.forget(o)
 		defer lease.Detach() //nolint:errcheck // fails only if the lease is already lost
 		if err = finish(lease); err == nil {
 			err = m.confirmPermit(ctx, o, opts) // another owner may have got the permit since the first check
@@ -50,17 +42,4 @@ func (m *Manager) confirmPermit(ctx context.Context, o OwnedLock, opts []redlock
 		_, err = m.locker.ConfirmTicket(ctx, ticket, opts...)
 	}
 	return err
-}
-
-// isOnAllNodes reports whether every node keeps lease, which has no token, for as long as it is valid.
-func (m *Manager) isOnAllNodes(ctx context.Context, lease *redlock.Lease) bool {
-	for i := range 3 { // Status waits only briefly for the last node
-		s, err := m.locker.Status(ctx, lease.Name())
-		lacks := func(n redlock.NodeStatus) bool { return n.Value != s.Nodes[0].Value || n.Remaining < lease.Remaining() }
-		if err == nil && s.Ticket == lease.Ticket() && !slices.ContainsFunc(s.Nodes, lacks) {
-			return true
-		}
-		_ = sleepBackoff(ctx, i) // if ctx is done, Status fails
-	}
-	return false
 }
