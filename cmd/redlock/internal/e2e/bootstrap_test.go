@@ -61,7 +61,7 @@ func TestBootstrap_EndsQuarantineOfNewServers(t *testing.T) {
 			t.Errorf("%q: got exit code %d and %s, want the quarantine error with advice, as JSON only with --json", args, code, stderr)
 		}
 	}
-	start(t, environ, "release", "--force", "job").ends(0, "may still be held")
+	start(t, environ, "release", "--force", "job").ends(cli.ExitNotAcquired, "may still be held")
 	stdout, _, code := start(t, environ, "status", "job").end()
 	if code != cli.ExitNotAcquired || !strings.Contains(stdout, "(new, or restarted without its data)") {
 		t.Errorf("status: got exit code %d, want ExitNotAcquired and a note that the nodes are new:\n%s", code, stdout)
