@@ -334,3 +334,20 @@ func TestQuarantineOfIndependentNodes_ReleaseFindsValueThatOtherGatewayHasReplac
 		})
 	}
 }
+
+// The second TTL is shorter than what the nodes still have, so the gateway treats that extension as a shortening too.
+func TestLibraryLock_PendingShorteningDoesNotUndoLaterOne(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, f *fleet) {
+		f.nodes = f.nodes[:1]
+		first, late := f.clientWithReleaseDropper(0)
+		first.expect(t, "SET job ann NX PX 190000", "+OK")
+		late.dropping.Store(true)
+		first.expect(t, "EVAL {redis-py: reacquire} 1 job ann 40000", ":1")
+		first.expect(t, "EVAL {redis-py: reacquire} 1 job ann 90000", ":1")
+		late.dropping.Store(false)
+		time.Sleep(2 * time.Second)
+		if f.nodesKeeping(80*time.Second) == 0 {
+			t.Error("the node does not keep the lock for the second TTL")
+		}
+	})
+}

@@ -31,7 +31,7 @@ type TTLChange struct {
 // SetTTL extends or shortens locks, and reports whether the owner holds all of them. It checks the ownership first, and
 // changes no lock if the check fails.
 //
-// Each extension replaces the lock's value on the nodes. Otherwise an earlier request to shorten the lock, delayed at a
+// Each change ends by replacing the lock's value on the nodes. Otherwise an earlier request to shorten the lock, delayed at a
 // slow node, could take effect there after the extension and make the lock expire early.
 //
 // Holders must be able to renew during a quarantine. A renewal that a quarantine refuses is therefore repeated with
@@ -66,9 +66,6 @@ func (m *Manager) catchUp(ctx context.Context, k TTLChange) (has bool, err error
 	}
 	return err == nil, err
 }
-
-// needsLease reports whether the lease must be in the cache after k is applied, which [Manager.catchUp] requires.
-func (k TTLChange) needsLease() bool { return len(k.Names) > 1 }
 
 // HoldsAll reports whether the owner with the given label holds all named locks. For a single name it returns true without
 // checking, because the release or extension that follows checks the ownership anyway.
@@ -123,38 +120,41 @@ func (m *Manager) trySetTTL(ctx context.Context, name string, k TTLChange) (bool
 	if err != nil {
 		return false, err
 	}
-	if k.Add {
-		if left, err = m.locker.ConfirmTicket(ctx, ticket); notOwner(err) {
-			return false, errSplit // another gateway has just replaced the value, so look again
-		} else if err != nil {
-			return false, err
-		}
-	}
-	left -= m.locker.Grace() // the owner cannot rely on that part
 	ttl := k.TTL
 	if k.Add {
-		ttl += ClientTTL(left)
-		if _, refusal := ExpiryOf(ttl.Milliseconds(), time.Millisecond, layer.LongestTTL(m.locker), addLess); refusal != "" {
-			return false, refusal
+		if left, ttl, err = m.addToRemaining(ctx, ticket, ttl); err != nil {
+			return false, err
 		}
 	}
 	if m.keepsValue(k) {
 		return m.renew(ctx, OwnedLock{Name: name, Label: k.Label}, nodeTTL(ttl), validFor(ctx, ttl))
 	}
+	left -= m.locker.Grace() // the owner cannot rely on that part
 	if k.MayShorten && nodeTTL(ttl) < left && !m.locker.Replicated() {
-		sentAt := time.Now()
-		has, err := m.shorten(ctx, OwnedLock{Name: name, Label: k.Label}, ticket, ttl, k.Began)
-		if !has || err != nil || time.Since(sentAt) < replyMargin/2 && !k.needsLease() {
+		if has, err := m.shorten(ctx, OwnedLock{Name: name, Label: k.Label}, ticket, ttl, k.Began); !has || err != nil {
 			return has, err
 		}
-		// If shortening was slow, the lock would expire too soon: the client counts the new TTL from the reply, but the nodes
-		// started counting much earlier. Extend the lock again, which also caches a lease.
 	}
+	// The value is replaced after shortening too, because that request or an earlier one may still be on its way to some nodes.
 	lease, err := m.replace(ctx, name, k.Label, nodeTTL(ttl))
 	if err == nil {
 		err = ensureValidity(ctx, ttl, lease)
 	}
 	return err == nil, err
+}
+
+// addToRemaining returns how long open nodes keep the ticket's lease, and the TTL that results if its owner adds more.
+func (m *Manager) addToRemaining(ctx context.Context, ticket string, more time.Duration) (left, ttl time.Duration, err error) {
+	if left, err = m.locker.ConfirmTicket(ctx, ticket); notOwner(err) {
+		return 0, 0, errSplit // another gateway has just replaced the value, so look again
+	} else if err != nil {
+		return 0, 0, err
+	}
+	ttl = more + ClientTTL(left-m.locker.Grace())
+	if _, refusal := ExpiryOf(ttl.Milliseconds(), time.Millisecond, layer.LongestTTL(m.locker), addLess); refusal != "" {
+		return 0, 0, refusal
+	}
+	return left, ttl, nil
 }
 
 // validFor returns a function that calls ensureValidity for a lease.
