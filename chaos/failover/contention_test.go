@@ -53,10 +53,14 @@ func contendBesideFrozenReplica(t *testing.T, shard int, length time.Duration) t
 	for i := range servers.Shards {
 		urls = append(urls, clusterURL(servers, servers.Tag(i, "three")))
 	}
-	lockers := make([]*redlock.Locker, 4)
-	for i := range lockers {
-		lockers[i] = openLocker(t, costTTL, urls...)
-		defer func() { _ = lockers[i].Close() }()
+	var lockers []*redlock.Locker
+	defer func() { // before the servers, and before a repeat of the trial
+		for _, locker := range lockers {
+			_ = locker.Close()
+		}
+	}()
+	for i := range 4 {
+		lockers = append(lockers, openLocker(t, costTTL, urls...))
 		if i == 0 {
 			bootstrap(t, lockers[i])
 		}

@@ -22,7 +22,7 @@ type Func struct {
 }
 
 // A Fault is the error of a function that has panicked or exited its goroutine.
-type Fault struct {
+type Fault struct { //nolint:errname // the name of the event, which the documentation uses too
 	// Value is the argument of panic, or nil after runtime.Goexit.
 	Value any
 	// Stack is the stack trace of the fault.

@@ -136,7 +136,7 @@ func failed(ctx context.Context, err error) *redis.Cmd {
 // resource is gone for good, and no old holder of its lock can still access it.
 func (r *Redis) Forget(ctx context.Context, resource string) error {
 	key, err := r.Key(resource)
-	if err = errors.Join(validateContext(ctx), err); err != nil {
+	if err := errors.Join(validateContext(ctx), err); err != nil {
 		return err
 	}
 	if err := r.client.Del(ctx, key).Err(); err != nil {

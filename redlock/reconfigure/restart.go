@@ -147,7 +147,7 @@ func (r *Restarting) check(ctx context.Context) (maxTTL time.Duration, err error
 	guards, err := awaitGuards(ctx, observer, func(guards []quorum.NodeGuard) bool {
 		return !slices.ContainsFunc(guards, func(g quorum.NodeGuard) bool { return g.Err != nil })
 	})
-	if err = cmp.Or(err, observer.Conflict(ctx)); err != nil {
+	if err := cmp.Or(err, observer.Conflict(ctx)); err != nil {
 		return 0, err
 	}
 	var faults []error
@@ -164,7 +164,7 @@ func (r *Restarting) check(ctx context.Context) (maxTTL time.Duration, err error
 		}
 	}
 	switch n := len(r.Nodes); {
-	case !r.Outage && n-1 < quorum.Majority(n):
+	case !r.Outage && n <= quorum.Majority(n):
 		length := "about MaxTTL"
 		if maxTTL > 0 {
 			length = r.Drift.Quarantine(maxTTL).Round(100 * time.Millisecond).String()

@@ -23,7 +23,7 @@ func (c *Cache[V]) encode(by caller, key string, v V, s settings) (write, error)
 	}
 	if encoded.lossy != nil {
 		by.reportError(key, "store", encoded.lossy)
-		return write{settings: s.withTTL(0), lossy: encoded.lossy}, nil
+		return write{settings: s.withTTL(0), lossy: encoded.lossy}, nil //nolint:nilerr // the callers still get the value
 	}
 	return write{settings: s, frame: frame{payload: encoded.payload}}, nil
 }

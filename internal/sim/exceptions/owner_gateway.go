@@ -130,6 +130,7 @@ func (o *commandOwner) acquire(r *rng.Rand) {
 }
 
 func (o *commandOwner) keep(r *rng.Rand) {
+	//nolint:gocritic // a repeated choice is more likely
 	o.choose(r, o.extend, o.extend, o.extend, o.acquire, func(r *rng.Rand) { together(r, o.acquire, o.extend) })
 }
 

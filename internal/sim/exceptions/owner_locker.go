@@ -86,6 +86,7 @@ func (o *lockerOwner) keep(r *rng.Rand) {
 			o.toldBy(lease, fmt.Sprintf("ExtendFor %v at %s", ttl, clientName(client)))
 		}
 	}
+	//nolint:gocritic // a repeated choice is more likely
 	o.choose(r, extend, o.recover, o.recover, o.resume, o.resume, func(r *rng.Rand) { together(r, o.recover, extend) })
 }
 

@@ -39,7 +39,7 @@ type pairObserver struct {
 
 func (o *pairObserver) view(ctx context.Context) (v pairView, err error) {
 	conn := o.client.Conn()
-	defer conn.Close() //nolint:errcheck // it only returns to the pool
+	defer conn.Close()
 	confirm := func(timeout time.Duration) int64 {
 		conn.Set(ctx, "key", "value", 0) // WAIT then fails too
 		return conn.Wait(ctx, 1, timeout).Val()

@@ -111,7 +111,7 @@ func checkOnServers(t *testing.T, rows []row, s state) {
 	var plays atomic.Int64
 	eachCell(t, rows, func(t *testing.T, r row, k kind) {
 		t.Parallel()
-		stalls.Run(t, 2, func(trial *quorumtest.Trial) {
+		stalls.Run(t, 8, func(trial *quorumtest.Trial) {
 			c := newCell(t, f, k, fmt.Sprintf("job-%04d", plays.Add(1)))
 			if got := c.play(r); reportsTimeout(got) {
 				trial.Miss(shortestHarmfulStall, "a reply was late: %s", got)

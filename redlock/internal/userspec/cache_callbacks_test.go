@@ -198,7 +198,7 @@ func (c *cacheTrial) wantProgress() {
 	testkit.Must(c, c.healthy.Invalidate(c.ctx, "key"))
 	ctx, cancel = context.WithTimeout(c.ctx, loadTimeout+slack)
 	defer cancel()
-	if _, err := c.buggy.GetOrLoad(ctx, "key", loadKey); ctx.Err() != nil {
+	if _, err := c.buggy.GetOrLoad(ctx, "key", loadKey); err != nil && ctx.Err() != nil {
 		c.Errorf("a later call of the same process makes no progress: %v", err)
 	}
 }

@@ -164,13 +164,13 @@ var callerEvents = map[string]func(a *app){
 	"Split": func(a *app) {
 		for _, node := range a.locker.Nodes() {
 			node.Put("job", "a competitor on "+node.Name(), time.Second)
-			defer node.Drop("job") //nolint:gocritic // the keys stay during the call
+			defer node.Drop("job")
 		}
 		_ = a.locker.TryDo(a.ctx, "job", noWork)
 	},
 	"PermitsDiffer": func(a *app) {
 		for slot := range 3 {
-			defer a.locker.HoldElsewhere(redlock.PermitName("job", slot))() //nolint:gocritic // the permits stay during the call
+			defer a.locker.HoldElsewhere(redlock.PermitName("job", slot))()
 		}
 		_ = a.locker.Do(a.ctx, "job", noWork, redlock.WithPermits(2), redlock.WithMaxWait(time.Minute))
 	},
@@ -411,8 +411,8 @@ func (a *app) gateway(locker *redlock.Locker, opts ...gateway.Option) *redis.Cli
 }
 
 // lockThrough acquires and releases a lock through a gateway.
-func lockThrough(ctx context.Context, gateway *redis.Client, name string) error {
-	return errors.Join(gateway.Do(ctx, "LOCK.ACQUIRE", name, "owner", 1000).Err(), gateway.Do(ctx, "LOCK.RELEASE", name, "owner").Err())
+func lockThrough(ctx context.Context, client *redis.Client, name string) error {
+	return errors.Join(client.Do(ctx, "LOCK.ACQUIRE", name, "owner", 1000).Err(), client.Do(ctx, "LOCK.RELEASE", name, "owner").Err())
 }
 
 func serverCallbacks(addr string) map[string]callbackRow {

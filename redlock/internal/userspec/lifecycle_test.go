@@ -103,7 +103,7 @@ func (a *app) invoke(ctx context.Context, method reflect.Value) error {
 	case *redis.Cmd:
 		return last.Err()
 	case <-chan leader.Change:
-		for range last { //nolint:revive // only the end of the channel matters
+		for range last { // only the end of the channel matters
 		}
 		return errChannelClosed
 	case error:
@@ -115,7 +115,10 @@ func (a *app) invoke(ctx context.Context, method reflect.Value) error {
 // valid returns a value that nearly every method accepts for a parameter of this type.
 func (a *app) valid(typ reflect.Type) reflect.Value {
 	for _, special := range []any{
-		time.Second, must(fence.NewScript("return 1")), taskqueue.AllTasks, leader.Term{Token: 1},
+		time.Second,
+		must(fence.NewScript("return 1")),
+		taskqueue.AllTasks,
+		leader.Term{Token: 1},
 		atomic.Order{Stock: "stock", Log: "log", ID: "id", Quantity: 1},
 		taskqueue.Failure{RetryStream: "s", DeadStream: "dead", Delayed: "delayed"},
 		taskqueue.RetryArgs{Stream: "s", ID: "1-1", RetryStream: "s", DeadStream: "dead"},

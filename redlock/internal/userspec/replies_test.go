@@ -74,7 +74,7 @@ var refusals = map[string]refusal{
 		})
 		return func() {
 			testkit.EventuallySucceeds(admin, "the script is killed", func() error { return killer.ScriptKill(admin.ctx).Err() })
-			<-ended
+			<-ended //nolint:errcheck // a script that is killed returns an error
 			_ = killer.Close()
 		}
 	},

@@ -16,7 +16,7 @@ import (
 type Parameter func(typ string) bool
 
 var (
-	memoryType = regexp.MustCompile(`^(\.\.\.)?(string|any)$|^\[\]`)
+	memoryType = regexp.MustCompile(`^(\.{3})?(string|any)$|^\[\]`)
 	codeType   = regexp.MustCompile(`^func\(|^(\w+\.)?(Work|Loader|BatchLoader|Handler|Codec|Schedule|Hooks)(\[\w+\])?$|^(\*slog\.Logger|io\.Writer|error)$`)
 )
 

@@ -18,8 +18,8 @@ const PanicValue = "a bug in the application"
 
 // The faults.
 var (
-	Panic           = Fault{"panic", func() error { return panicNow() }}
-	Goexit          = Fault{"Goexit", func() error { return exitNow() }}
+	Panic           = Fault{"panic", panicNow}
+	Goexit          = Fault{"Goexit", exitNow}
 	NilError        = Fault{"nil pointer", func() error { return (*queryError)(nil) }}
 	WrappedNilError = Fault{"wrapped nil pointer", func() error { return fmt.Errorf("query: %w", (*queryError)(nil)) }}
 )

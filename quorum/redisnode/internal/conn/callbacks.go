@@ -14,7 +14,7 @@ func guardCallbacks(opts *redis.Options) *redis.Options {
 	opts.OnConnect = GuardOnConnect(opts.OnConnect)
 	provide := opts.CredentialsProviderContext
 	if plain := opts.CredentialsProvider; provide == nil && plain != nil {
-		provide = func(context.Context) (username, password string, _ error) {
+		provide = func(context.Context) (username, password string, _ error) { //nolint:unparam // go-redis fixes the type
 			username, password = plain()
 			return username, password, nil
 		}
