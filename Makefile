@@ -150,6 +150,7 @@ simulate: ## verify: run each simulation profile with the seeds FIRST (1) to LAS
 	$(ENSURE) redis
 	scripts/simulate
 	$(GO_TEST) -skip '^TestProve' $(SIMULATORS)
+	$(GO_TEST) -short -run '^TestProveProgress$$' ./redlock/internal/progress
 
 .PHONY: model
 model: ## verify: check the larger models of tokens and replicated groups; 5 minutes, 1 GB

@@ -72,6 +72,7 @@ func table() (rows []row) {
 
 // TestProveProgress runs the whole table with REDLOCK_PROVE=1, and otherwise one part of it.
 func TestProveProgress(t *testing.T) {
+	skipUnderRace(t)
 	rows, needed := table(), 2
 	if !testkit.FullRun() {
 		rows, needed = []row{currentPart(t, rows)}, maxRuns
@@ -91,7 +92,7 @@ func TestProveProgress(t *testing.T) {
 const casesPerPart = 8
 
 // currentPart returns some cases of one row. It leaves out the open workloads, which cannot fail, and the crowds, which take too
-// long with the race detector.
+// long.
 func currentPart(t *testing.T, rows []row) row {
 	var parts []row
 	for _, r := range slices.DeleteFunc(rows, func(r row) bool { return r.load.open }) {
@@ -125,6 +126,7 @@ var repaired = []struct{ name, id string }{
 }
 
 func TestProgress_RepairedFaults(t *testing.T) {
+	skipUnderRace(t)
 	for _, c := range repaired {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
@@ -136,6 +138,13 @@ func TestProgress_RepairedFaults(t *testing.T) {
 			}
 			t.Fatalf("the table has no case %s", c.id)
 		})
+	}
+}
+
+func skipUnderRace(t *testing.T) {
+	t.Helper()
+	if raceEnabled {
+		t.Skip("make test and make simulate run it: the census reads idle goroutines' objects without their locks")
 	}
 }
 
