@@ -136,6 +136,7 @@ func TestQuarantineOfIndependentNodes_TTLIsShortenedOnlyWithOpenMajority(t *test
 			at.expect(t, "SET job one NX PX 100000", "+OK")
 			f.restart(restarted, 0)
 			at.expect(t, "EVAL {redis-py: reacquire} 1 job one 5000", ":1")
+			time.Sleep(2 * time.Second) // nodes in quarantine refuse the new value, and get the shorter TTL afterwards
 			if n := f.nodesKeeping(50 * time.Second); n != wantLong {
 				t.Errorf("with %d nodes in quarantine, %d nodes have kept the long TTL, want %d", restarted, n, wantLong)
 			}

@@ -47,7 +47,8 @@ func TestLockLibraries_WorkOnGatewayAsOnRedis(t *testing.T) {
 				if trial.Repeats > 0 { // the earlier run has left locks behind
 					gateway = startGateway(t, nil)
 				}
-				if got := uses("redis://"+gateway.ready.Listen+"/1", "gateway"); strings.Contains(got, "TRYAGAIN") {
+				got := uses("redis://"+gateway.ready.Listen+"/1", "gateway")
+				if strings.Contains(got, "TRYAGAIN") || strings.Contains(got, "got False, want True") { // the programs also compare times
 					trial.Miss(25*time.Millisecond, "on a gateway: %s", got) // half of the shortest node timeout
 				} else if got != "as expected\n" {
 					t.Errorf("on a gateway: %s", got)

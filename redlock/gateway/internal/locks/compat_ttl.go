@@ -31,7 +31,7 @@ type TTLChange struct {
 // SetTTL extends or shortens locks, and reports whether the owner holds all of them. It checks the ownership first, and
 // changes no lock if the check fails.
 //
-// Each change ends by replacing the lock's value on the nodes. Otherwise an earlier request to shorten the lock, delayed at a
+// Each change replaces the lock's value on the nodes. Otherwise an earlier request to shorten the lock, delayed at a
 // slow node, could take effect there after the extension and make the lock expire early.
 //
 // Holders must be able to renew during a quarantine. A renewal that a quarantine refuses is therefore repeated with
@@ -131,11 +131,11 @@ func (m *Manager) trySetTTL(ctx context.Context, name string, k TTLChange) (bool
 	}
 	left -= m.locker.Grace() // the owner cannot rely on that part
 	if k.MayShorten && nodeTTL(ttl) < left && !m.locker.Replicated() {
-		if has, err := m.shorten(ctx, OwnedLock{Name: name, Label: k.Label}, ticket, ttl, k.Began); !has || err != nil {
+		if has, isDone, err := m.shorten(ctx, OwnedLock{Name: name, Label: k.Label}, ttl, k.Began); !has || isDone && len(k.Names) == 1 {
 			return has, err
 		}
+		// Extend the lock again, which also caches the lease that catchUp needs.
 	}
-	// The value is replaced after shortening too, because that request or an earlier one may still be on its way to some nodes.
 	lease, err := m.replace(ctx, name, k.Label, nodeTTL(ttl))
 	if err == nil {
 		err = ensureValidity(ctx, ttl, lease)
@@ -179,23 +179,27 @@ func (m *Manager) forget(o OwnedLock) {
 }
 
 // shorten reduces the lock's remaining time to ttl. An extension never shortens a lease, so shorten releases the lease with
-// a minimum hold time: the nodes then keep the lock for its owner until that time has passed. began is when the
-// command started to execute; see [MaxFindTime].
-func (m *Manager) shorten(ctx context.Context, o OwnedLock, ticket string, ttl time.Duration, began time.Time) (bool, error) {
+// a minimum hold time: the nodes then keep the lock for its owner until that time has passed. It replaces the value first, because
+// a release of the present value may still be on its way. began is when the command started to execute; see [MaxFindTime].
+//
+// isDone is false if the lock has to be extended again: the release is unconfirmed and could undo a later extension, or it was so
+// slow that the lock would expire too soon for a client that counts ttl from the reply.
+func (m *Manager) shorten(ctx context.Context, o OwnedLock, ttl time.Duration, began time.Time) (has, isDone bool, err error) {
 	if time.Since(began) > MaxFindTime { // the client may have given up and acquired the lock again
-		return false, errSlowLookup
+		return false, false, errSlowLookup
 	}
 	m.forget(o)
 	opts := compatOptions(o.Label, m.limitTTL(releaseTTL), redlock.WithoutToken(), redlock.WithMinHold(nodeTTL(ttl)+m.locker.Grace()))
-	lease, err := m.locker.Resume(ctx, ticket, opts...)
+	sentAt := time.Now()
+	lease, err := m.locker.Recover(ctx, o.Name, opts...)
 	if err != nil {
-		return false, err
+		return false, false, err
 	}
 	held, err := lease.ReleaseIfHeld(ctx)
-	if errors.Is(err, redlock.ErrNoQuorum) { // Resume has made the lock last for ttl, and some nodes only keep it longer
-		return true, nil
+	if errors.Is(err, redlock.ErrNoQuorum) {
+		return true, false, nil
 	}
-	return held, err
+	return held && err == nil, time.Since(sentAt) < replyMargin/2, err
 }
 
 // ErrWouldShorten is returned by [Manager.SetTTLAnyOwner] if the lock has more time left than the new TTL, and the change may
