@@ -30,7 +30,7 @@ func TestSimulatedBrokenAssumptions_CauseReportedMutualExclusionViolation(t *tes
 		"a minority loses its data": {
 			"two nodes lose their data right after a grant by the only three nodes that the client can reach",
 			append(every(ttl/8, experiment.Fault{Kind: experiment.Wipe, On: experiment.Acquired, Nodes: []int{0, 1}}),
-				experiment.Fault{Kind: experiment.Cut, Clients: []int{0, 1}, Nodes: []int{3, 4}}), nil,
+				experiment.Fault{Kind: experiment.Cut, Clients: []int{0, 1, 2}, Nodes: []int{3, 4}}), nil,
 		},
 		"a clock step of a TTL": {
 			"the clocks of three nodes step forward by a TTL right after a lease was given",
