@@ -43,9 +43,9 @@ func TestProgress_NamesScenarioAndAdjustsTimeLeft(t *testing.T) {
 		}
 		expect(t, p.prefix() == "", "no prefix before the first scenario", p.prefix())
 		p.begin("full", all, 0)
-		expect(t, p.prefix() == "[1/18 load, about 60m left] ", "the usual length of the plan", p.prefix())
+		expect(t, p.prefix() == "[1/19 load, about 60m left] ", "the usual length of the plan", p.prefix())
 		time.Sleep(26 * time.Minute) // twice as long as usual
 		p.begin("full", all, 1)
-		expect(t, p.prefix() == "[2/18 network, about 86m left] ", "a longer estimate", p.prefix())
+		expect(t, p.prefix() == "[2/19 network, about 86m left] ", "a longer estimate", p.prefix())
 	})
 }

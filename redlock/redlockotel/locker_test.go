@@ -327,8 +327,8 @@ func TestWrap_TracesEveryMethodThatAcquiresLocks(t *testing.T) {
 		}, "acquire, hold, release"},
 	}
 	others := []string{
-		"AwaitHolds", "Bootstrap", "Check", "Close", "Connect", "EvictReaders", "FindTicket", "Grace", "Guards", "Leases", "MaxTTL",
-		"Ready", "Replicated", "Stats", "Status",
+		"AwaitHolds", "Bootstrap", "Check", "Close", "ConfirmTicket", "Connect", "EvictReaders", "FindTicket", "Grace", "Guards", "Leases",
+		"MaxTTL", "Ready", "Replicated", "Stats", "Status",
 	}
 	for method := range reflect.TypeFor[*redlock.Locker]().Methods() {
 		if _, is := traced[method.Name]; !is && !slices.Contains(others, method.Name) {
