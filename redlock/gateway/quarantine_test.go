@@ -344,7 +344,7 @@ func TestLibraryLock_PendingShorteningDoesNotUndoLaterOne(t *testing.T) {
 		first.expect(t, "SET job ann NX PX 190000", "+OK")
 		late.dropping.Store(true)
 		first.expect(t, "EVAL {redis-py: reacquire} 1 job ann 40000", ":1")
-		first.expect(t, "EVAL {redis-py: reacquire} 1 job ann 90000", ":1")
+		f.restartableClient().expect(t, "EVAL {redis-py: reacquire} 1 job ann 90000", ":1")
 		late.dropping.Store(false)
 		time.Sleep(2 * time.Second)
 		if f.nodesKeeping(80*time.Second) == 0 {
