@@ -58,10 +58,9 @@ func TestLastReleaseAndCurrentClients_AgreeOnQuarantineAfterDataLoss(t *testing.
 		a, b := pair[0], pair[1]
 		call[None](a, "Locks.Bootstrap", None{})
 		agree("voting", "voting", "voting")
-		if err := errors.Join(s.nodes[i].Kill(), s.nodes[i].Restart(t.Context())); err != nil {
-			t.Fatal(err)
-		}
-		addUser(t, s.nodes[i], releasedUser)
+		// The user has to exist from the start, because the clients reconnect by themselves, and a failed login counts as a denial.
+		withUser := append([]string{"--user"}, userRules(t, releasedUser)...)
+		testkit.Must(t, errors.Join(s.nodes[i].Kill(), s.nodes[i].RestartWith(t.Context(), withUser...)))
 		call[Held](b, "Locks.Acquire", Prefix+"job")
 		call[None](b, "Locks.Release", Prefix+"job")
 		states := []string{"voting", "voting", "voting"}
@@ -87,11 +86,18 @@ func newServers(t *testing.T, nodes []*redisserver.Server, user string) *sharedS
 	return s
 }
 
-// addUser creates a Redis user by running the ACL SETUSER command in the file named user.
+// userRules returns the arguments of the ACL SETUSER command in the file named user.
+func userRules(t *testing.T, user string) []string {
+	t.Helper()
+	command := strings.ReplaceAll(string(read(t, user)), ">PASSWORD", ">secret")
+	return strings.Fields(strings.TrimPrefix(command, "ACL SETUSER"))
+}
+
+// addUser creates the Redis user that the file named user describes.
 func addUser(t *testing.T, node *redisserver.Server, user string) {
 	t.Helper()
-	var command []any
-	for word := range strings.FieldsSeq(strings.ReplaceAll(string(read(t, user)), ">PASSWORD", ">secret")) {
+	command := []any{"ACL", "SETUSER"}
+	for _, word := range userRules(t, user) {
 		command = append(command, word)
 	}
 	if err := connect(t, node.Addr()).Do(t.Context(), command...).Err(); err != nil {
