@@ -188,7 +188,7 @@ MUTANTS = go run ./internal/checks/mutants -parallel $$(($(PROCESSORS) + 1))
 
 .PHONY: mutants mutants-changed
 mutants mutants-changed: export GOGC ?= 400
-mutants: ## verify: check that a test catches each broken variant of the code; FLAGS=-all names all
+mutants: ## verify: check that a test catches each broken variant of the code
 	$(ENSURE) redis
 	$(MUTANTS) $(FLAGS)
 

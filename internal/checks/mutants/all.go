@@ -2,10 +2,6 @@ package main
 
 import (
 	"context"
-	"crypto/sha256"
-	"fmt"
-	"io/fs"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -69,68 +65,4 @@ func (t *tests) failing(ctx context.Context, s suite, limit time.Duration, overl
 	}
 	slices.Sort(all)
 	return all
-}
-
-// A checkpoint saves the results of a run with -all, so that the next run can resume after an interruption. Its first line is
-// a checksum of the code, because the results are valid only for that code.
-type checkpoint struct {
-	file *os.File
-	rows map[string]verdict // by the mutant's name
-}
-
-// openCheckpoint opens the checkpoint in dir. It discards the saved results if the code has changed.
-func openCheckpoint(dir string) (*checkpoint, error) {
-	sum, err := checksum()
-	if err != nil {
-		return nil, err
-	}
-	path, n := filepath.Join(dir, "all.tsv"), &checkpoint{rows: make(map[string]verdict)}
-	text, _ := os.ReadFile(path) // there is none before the first run
-	if !strings.HasPrefix(string(text), sum+"\n") {
-		text = []byte(sum + "\n")
-		if err := os.WriteFile(path, text, 0o600); err != nil {
-			return nil, err
-		}
-	}
-	for line := range strings.Lines(string(text)) {
-		if row := strings.Split(strings.TrimSuffix(line, "\n"), "\t"); len(row) == 3 {
-			n.rows[row[0]] = verdict{killed: true, by: row[1], seeds: row[2]}
-		}
-	}
-	n.file, err = os.OpenFile(path, os.O_APPEND|os.O_WRONLY, 0)
-	return n, err
-}
-
-// find returns the saved result for a mutant. A nil checkpoint has no results.
-func (n *checkpoint) find(m mutant) (v verdict, known bool) {
-	if n != nil {
-		v, known = n.rows[m.name]
-	}
-	return v, known
-}
-
-// add saves the result for a killed mutant. Surviving mutants are not saved, so the next run tries them again.
-func (n *checkpoint) add(m mutant, v verdict) error {
-	if _, known := n.find(m); n == nil || known || !v.killed {
-		return nil
-	}
-	_, err := fmt.Fprintf(n.file, "%s\t%s\t%s\n", m.name, v.by, v.seeds)
-	return err
-}
-
-// checksum returns a checksum of all code below the current folder.
-func checksum() (string, error) {
-	sum := sha256.New()
-	err := filepath.WalkDir(".", func(path string, entry fs.DirEntry, err error) error {
-		if err != nil || entry.IsDir() {
-			return err
-		}
-		if !slices.Contains([]string{".go", ".lua", ".mod", ".mutant"}, filepath.Ext(path)) {
-			return nil
-		}
-		text, err := os.ReadFile(path)
-		_, _ = fmt.Fprintf(sum, "%s %d\n%s", path, len(text), text)
-		return err
-	})
-	return fmt.Sprintf("code %x", sum.Sum(nil)), err
 }

@@ -34,8 +34,7 @@ func (o options) choose(ctx context.Context) ([]mutant, error) {
 	return all, nil
 }
 
-// affectedSince returns the mutants that the changes since a commit can affect. Those that are most likely to survive come
-// first: new and edited mutants, then those whose test has changed, and then those whose file has changed.
+// affectedSince returns the mutants whose entry, test or file has changed since a commit.
 func affectedSince(ctx context.Context, commit string, all []mutant) ([]mutant, error) {
 	changes, err := change.Since(ctx, ".", commit)
 	if err != nil {
@@ -54,18 +53,11 @@ func affectedSince(ctx context.Context, commit string, all []mutant) ([]mutant, 
 	if err != nil {
 		return nil, err
 	}
-	var edited, byTest, byFile []mutant
-	for _, m := range all {
-		switch {
-		case changes.Has(m.origin) && !slices.ContainsFunc(old, m.sameTrial):
-			edited = append(edited, m)
-		case slices.ContainsFunc(m.tests, func(s suite) bool { return slices.ContainsFunc(changedTests[s.pkg], s.selects) }):
-			byTest = append(byTest, m)
-		case changes.Has(m.file):
-			byFile = append(byFile, m)
-		}
-	}
-	return slices.Concat(edited, byTest, byFile), nil
+	return slices.DeleteFunc(all, func(m mutant) bool {
+		isEdited := changes.Has(m.origin) && !slices.ContainsFunc(old, m.sameTrial)
+		hasChangedTest := slices.ContainsFunc(m.tests, func(s suite) bool { return slices.ContainsFunc(changedTests[s.pkg], s.selects) })
+		return !isEdited && !hasChangedTest && !changes.Has(m.file)
+	}), nil
 }
 
 // changedTestsOf returns the names of the new, changed and deleted tests in each package that the mutants name.

@@ -19,15 +19,15 @@ func TestChoose_SinceSelectsMutantsByEntryTestAndFile(t *testing.T) {
 		changes files
 		want    string
 	}{
-		"no change":              {nil, ""},
-		"a Go file":              {files{"a/a.go": "edited"}, "go"},
-		"a Lua file":             {files{"a/a.lua": "edited"}, "lua"},
-		"a test":                 {files{"a/a_test.go": edit("TestB")}, "lua"},
-		"a deleted test":         {files{"a/a_test.go": strings.Replace(tests, "func TestB() {}\n", "", 1)}, "lua"},
-		"another test":           {files{"a/a_test.go": edit("TestOther")}, ""},
-		"an edited mutant":       {files{"a.mutant": strings.Replace(mutants, "new", "newer", 1)}, "go"},
-		"moved mutants":          {files{"a.mutant": "", "b.mutant": mutants}, ""},
-		"likely survivors first": {files{"a/a.go": "edited", "a/a_test.go": edit("TestB"), "b.mutant": entry("added", "b.go", "./a TestA")}, "added lua go"},
+		"no change":        {nil, ""},
+		"a Go file":        {files{"a/a.go": "edited"}, "go"},
+		"a Lua file":       {files{"a/a.lua": "edited"}, "lua"},
+		"a test":           {files{"a/a_test.go": edit("TestB")}, "lua"},
+		"a deleted test":   {files{"a/a_test.go": strings.Replace(tests, "func TestB() {}\n", "", 1)}, "lua"},
+		"another test":     {files{"a/a_test.go": edit("TestOther")}, ""},
+		"an edited mutant": {files{"a.mutant": strings.Replace(mutants, "new", "newer", 1)}, "go"},
+		"moved mutants":    {files{"a.mutant": "", "b.mutant": mutants}, ""},
+		"an added mutant":  {files{"b.mutant": entry("added", "b.go", "./a TestA")}, "added"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Chdir(checkouttest.New(t, files{"a.mutant": mutants, "a/a.go": "old", "a/a.lua": "old", "a/a_test.go": tests}))

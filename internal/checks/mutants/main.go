@@ -11,8 +11,8 @@
 //
 // With -since, only the mutants that a change can affect are tried.
 //
-// With -all, the table names every test that notices a mutant, and so tells what each test is good for. That takes hours:
-// after an interruption, the next run goes on with the mutants that are left, unless code has changed.
+// With -all, the table names every test that notices a mutant, and so tells what each test is good for. For all mutants that
+// takes hours, so choose some with -run.
 package main
 
 import (
@@ -97,12 +97,6 @@ func run(ctx context.Context, o options, stdout, stderr io.Writer) (bool, error)
 	if t.toolexec, err = toolexecFlag(cache); err != nil {
 		return false, err
 	}
-	if o.all {
-		if r.notes, err = openCheckpoint(o.dir); err != nil {
-			return false, err
-		}
-		defer func() { _ = r.notes.file.Close() }()
-	}
 	t.tryAll(ctx, mutants, r)
 	for _, line := range r.abandoned {
 		_, _ = fmt.Fprintln(stdout, "mutants:", line)
@@ -124,11 +118,7 @@ func (t *tests) tryAll(ctx context.Context, mutants []mutant, r *results) {
 		workers.Go(func() {
 			for m := range left {
 				start := time.Now()
-				v, known := r.notes.find(m)
-				var err error
-				if !known {
-					v, err = t.try(ctx, m)
-				}
+				v, err := t.try(ctx, m)
 				if !r.add(m, v, cmp.Or(ctx.Err(), err), time.Since(start)) { // an interrupted test fails, too
 					return
 				}
@@ -148,7 +138,6 @@ type results struct {
 	table         *tabwriter.Writer
 	stderr        io.Writer
 	abandoned     []string // says which mutants were begun but have no verdict, and why
-	notes         *checkpoint
 }
 
 // add prints the verdict on a mutant, and reports whether the run goes on.
@@ -167,7 +156,6 @@ func (r *results) add(m mutant, v verdict, err error, took time.Duration) bool {
 		r.err = cmp.Or(r.err, err)
 		return false
 	}
-	r.err = cmp.Or(r.err, r.notes.add(m, v)) // another worker may have failed meanwhile
 	r.tried++
 	if v.killed {
 		r.killed++

@@ -249,8 +249,7 @@ func TestResults_FirstErrorStopsAllWorkers(t *testing.T) {
 	}
 }
 
-// With -all, the output names every test that kills a mutant, even a test that runs after another has panicked. A second run
-// uses the cached result until the code changes.
+// With -all, the output names every test that kills a mutant, even a test that runs after another has panicked.
 func TestRunAll_ListsEveryKillingTest(t *testing.T) {
 	const panics = "\nfunc TestPanics(t *testing.T) { _ = 1 / sum(1, 2) }\n"
 	setUpModule(t, "TestSum", sumTests+panics)
@@ -267,15 +266,6 @@ func TestRunAll_ListsEveryKillingTest(t *testing.T) {
 	healthy := strings.NewReplacer(`t.Error("no server")`, "", "time.Hour", "0").Replace(sumTests)
 	write(t, "sum_test.go", healthy+panics)
 	table(". TestPanics TestSum ")
-	if err := os.Remove("runs"); err != nil {
-		t.Fatal(err)
-	}
-	table(". TestPanics TestSum ")
-	if _, err := os.Stat("runs"); err == nil {
-		t.Error("the second run ran the tests again, want the cached result")
-	}
-	write(t, "sum_test.go", healthy)
-	table(". TestSum ")
 }
 
 func TestFailedTest_FindsNameInOutput(t *testing.T) {
