@@ -3,6 +3,8 @@ package quorum_test
 import (
 	"context"
 	"errors"
+	"math"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -61,29 +63,50 @@ func TestLookAtAll_SendsOnlyTrialRequestsToNodeThatIsDown(t *testing.T) {
 	})
 }
 
+// replyOnAll is like reply for all nodes.
+func (f *fleet) replyOnAll(how func(op quorum.Op, ask func() quorum.Answer) quorum.Answer) {
+	for i := range f.taps {
+		f.reply(i+1, how)
+	}
+}
+
+// loseReplies makes an attempt that stores "mine" on every node, and fails. The nodes have not received a release when it returns.
+func loseReplies(f *fleet, params quorum.Terms) {
+	f.replyOnAll(func(op quorum.Op, ask func() quorum.Answer) quorum.Answer {
+		if op.Kind == quorum.Acquire {
+			ask()
+		}
+		return quorum.Answer{Err: errors.New("connection reset")}
+	})
+	_ = f.acquireFails("mine", params)
+	synctest.Wait()
+	f.failReleases(0)
+}
+
+// failReleases makes the next n releases fail on each node. The nodes execute all other requests.
+func (f *fleet) failReleases(n int64) {
+	for i := range f.taps {
+		var releases atomic.Int64
+		f.reply(i+1, func(op quorum.Op, ask func() quorum.Answer) quorum.Answer {
+			if op.Kind == quorum.Release && releases.Add(1) <= n {
+				return quorum.Answer{Err: errors.New("connection reset")}
+			}
+			return ask()
+		})
+	}
+}
+
 // Each case leaves the value "mine" on every node, while the engine is still trying to remove it.
 func TestOwnLeftover_IsNoHolder(t *testing.T) {
-	loseReplies := func(f *fleet, params quorum.Terms) {
-		answer := func(how func(op quorum.Op, ask func() quorum.Answer) quorum.Answer) {
-			for i := range f.taps {
-				f.reply(i+1, how)
-			}
-		}
-		answer(func(op quorum.Op, ask func() quorum.Answer) quorum.Answer {
-			if op.Kind == quorum.Acquire {
-				ask()
-			}
-			return quorum.Answer{Err: errors.New("connection reset")}
-		})
-		_ = f.acquireFails("mine", params)
-		synctest.Wait()
-		answer(func(_ quorum.Op, ask func() quorum.Answer) quorum.Answer { return ask() })
-	}
 	reader := terms
 	reader.Shared = true
 	inBubbles(t, map[string]func(*fleet){
 		"the replies were lost":            func(f *fleet) { loseReplies(f, terms) },
 		"the replies to a reader are lost": func(f *fleet) { loseReplies(f, reader) },
+		"the first releases fail too": func(f *fleet) {
+			loseReplies(f, terms)
+			f.failReleases(1)
+		},
 		"the caller gave up": func(f *fleet) {
 			for _, p := range f.taps {
 				p.delayAnswersOnly(quorum.Acquire, 100*ms)
@@ -104,5 +127,30 @@ func TestOwnLeftover_IsNoHolder(t *testing.T) {
 		f.release(f.acquire("next"))
 		time.Sleep(2 * terms.Timeout)
 		f.wantValues("- - -", "in the end")
+	})
+}
+
+func TestOwnLeftover_ThatCannotBeRemovedIsFailureOfNode(t *testing.T) {
+	onFleet(t, 3, func(t *testing.T, f *fleet) {
+		loseReplies(f, terms)
+		f.failReleases(math.MaxInt64)
+		if miss := f.acquireFails("next", terms); miss.Reason != quorum.NoQuorum {
+			t.Errorf("the attempt failed with %v, want no quorum", miss)
+		}
+	})
+}
+
+// A node reports all readers with one value, so the engine cannot see whether its own failed reader is the only one.
+func TestOwnLeftover_OfReaderDoesNotHideRealReader(t *testing.T) {
+	onFleet(t, 3, func(t *testing.T, f *fleet) {
+		reader := terms
+		reader.Shared = true
+		holder := f.mustClaim(f.Acquire(t.Context(), key, "real", reader))
+		synctest.Wait()
+		loseReplies(f, reader)
+		if miss := f.acquireFails("writer", terms); miss.Reason != quorum.Held {
+			t.Errorf("the writer failed with %v, want a held lock", miss)
+		}
+		f.release(holder)
 	})
 }

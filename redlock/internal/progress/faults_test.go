@@ -16,6 +16,8 @@ type fault struct {
 	oneClient bool
 	// crowd is the number of clients that join for as long as the fault lasts.
 	crowd int
+	// onlyCrowd is true if only the clients that have joined are affected.
+	onlyCrowd bool
 	// like is the fault with which the run has to be about as good. It is nil if the fault need not be tolerated.
 	like *fault
 	// onKeys is true if the harm is one of keyHarms.
@@ -38,6 +40,8 @@ func (f fault) begin(w *world) (heal func()) {
 	victims := w.clients
 	if f.oneClient {
 		victims = victims[:1]
+	} else if f.onlyCrowd {
+		victims = victims[seats:]
 	}
 	for _, server := range f.servers {
 		heals = append(heals, f.harm(w, server, victims))
@@ -108,7 +112,20 @@ func faultsOfThree(top topology, load workload) []fault {
 		fault{name: "all:", servers: all}.with(serverHarms.only("frozen", "emptied"), linkHarms.only("proxy-restarts")),
 		fault{name: "restart:", servers: first.servers, like: &fault{name: "restart:dead", harm: afterRestart(dead), servers: first.servers}}.with(restarted),
 		fault{servers: first.servers}.with(clientHarms),
+		strandedClients(load),
 	)
+}
+
+// strandedClients returns a fault in which more clients join, but reach only the first node. They keep writing to that node, and
+// never get the lock. The others have to do as well as if those clients reached no node.
+func strandedClients(load workload) []fault {
+	if !load.contends {
+		return nil
+	}
+	isolated := fault{name: "isolated", harm: linkHarms["cut"], servers: []int{0, 1, 2}, crowd: 2 * seats, onlyCrowd: true}
+	stranded := isolated
+	stranded.name, stranded.servers, stranded.like = "stranded", []int{1, 2}, &isolated
+	return []fault{stranded}
 }
 
 // faultsOfOne returns the faults of a single server. It has to recover from all of them, and to tolerate a bad key. The lock also

@@ -96,7 +96,7 @@ const casesPerPart = 8
 func currentPart(t *testing.T, rows []row) row {
 	var parts []row
 	for _, r := range slices.DeleteFunc(rows, func(r row) bool { return r.load.open }) {
-		for some := range slices.Chunk(slices.DeleteFunc(r.faults, func(f fault) bool { return f.crowd > 0 }), casesPerPart) {
+		for some := range slices.Chunk(slices.DeleteFunc(r.faults, func(f fault) bool { return f.crowd == crowdSize }), casesPerPart) {
 			parts = append(parts, row{r.topology, r.load, some})
 		}
 	}
@@ -123,6 +123,7 @@ var repaired = []struct{ name, id string }{
 	{"useless-releases", "3/private/loading"},
 	{"forgetful-scan", "3/full-semaphore/restart:slow400"},
 	{"crowd", "3far/lock/crowd:dead"},
+	{"stranded-clients", "3/lock/stranded"},
 }
 
 func TestProgress_RepairedFaults(t *testing.T) {
