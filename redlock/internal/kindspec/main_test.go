@@ -130,7 +130,7 @@ const shortestHarmfulStall = 80 * time.Millisecond
 // reportsTimeout reports whether a result contains one of the words with which the library, the gateway or the command
 // reports that nodes did not reply in time.
 func reportsTimeout(result string) bool {
-	return slices.ContainsFunc([]string{"ErrNoQuorum", "NOQUORUM", "TRYAGAIN", "unavailable"}, func(word string) bool {
+	return slices.ContainsFunc([]string{"ErrNoQuorum", "NOQUORUM", "BUSY", "TRYAGAIN", "unavailable"}, func(word string) bool {
 		return strings.Contains(result, word)
 	})
 }
