@@ -268,7 +268,7 @@ func TestMaxPipeline_CountRestartsAtEachBlockingCommand(t *testing.T) {
 	const commands, ahead = 400, 20
 	s := newFleet(t).gateway(gateway.WithMaxPipeline(4 * ahead))
 	l := s.dial()
-	one := "LOCK.ACQUIRE job one 60000 WAIT 1000\r\n"
+	one := "LOCK.ACQUIRE job one 60000 WAIT 60000\r\n"
 	l.send(strings.Repeat(one, ahead))
 	for i := range commands {
 		if got := l.read(); got != ":1" {

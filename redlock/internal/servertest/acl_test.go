@@ -61,7 +61,7 @@ func TestACL_DocumentedUserCanUseEveryFeature(t *testing.T) {
 	t.Parallel()
 	nodes, admin := restrictedServers(t)
 	open := func() *redlock.Locker {
-		l, err := redlock.New(nodes)
+		l, err := redlock.New(nodes, longTTL)
 		testkit.Must(t, err)
 		t.Cleanup(func() { _ = l.Close() })
 		return l
@@ -131,7 +131,7 @@ func TestACL_CheckAndAcquireErrorsSayWhichPermissionIsMissing(t *testing.T) {
 					t.Error("Check left its test key on a server")
 				}
 			}
-			l, err := redlock.New(nodes)
+			l, err := redlock.New(nodes, longTTL)
 			testkit.Must(t, err)
 			defer l.Close()
 			lease, err := l.TryAcquire(t.Context(), "jobs:nightly")

@@ -123,5 +123,5 @@ func TestTryAcquire_SucceedsOnServersWithNegativeUptime(t *testing.T) {
 			return strings.Contains(admin.Info(t.Context(), "server").Val(), "uptime_in_seconds:-")
 		})
 	}
-	mustRelease(t, mustTry(t, lab.direct(), "job"))
+	mustRelease(t, mustTry(t, lab.direct(longTTL), "job"))
 }

@@ -60,6 +60,9 @@ func labOn(t *testing.T, servers []*redisserver.Server) *lab {
 	return l
 }
 
+// longTTL makes timeouts on a busy machine less likely, because the node timeout grows with the TTL, up to its maximum.
+var longTTL = redlock.WithTTL(30 * time.Second)
+
 func (l *lab) locker(opts ...redlock.Option) *redlock.Locker { return l.open(addrs(l.proxies), opts) }
 
 func (l *lab) direct(opts ...redlock.Option) *redlock.Locker { return l.open(addrs(l.servers), opts) }

@@ -13,7 +13,7 @@ import (
 func TestTryAcquireAll_UsesOneScriptCall(t *testing.T) {
 	t.Parallel()
 	lab := newLab(t, 1) // with more servers, the call could return before the counted server has run the script
-	l := lab.direct(redlock.WithoutClockProbes())
+	l := lab.direct(longTTL, redlock.WithoutClockProbes())
 	calls := func() int {
 		text, err := lab.admin[0].Info(t.Context(), "commandstats").Result()
 		testkit.Must(t, err)

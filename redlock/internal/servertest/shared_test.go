@@ -16,9 +16,6 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// longTTL makes timeouts on a busy machine less likely, because the node timeout grows with the TTL, up to its maximum.
-var longTTL = redlock.WithTTL(30 * time.Second)
-
 // A client that takes exclusive locks (a writer) needs only the ACL permissions in docs/servers.md, even to make new
 // readers wait behind it. A client that takes shared locks (a reader) also needs access to the keys redlock:readers:*. If
 // that permission is missing, the error names it.

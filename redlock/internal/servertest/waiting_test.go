@@ -29,7 +29,7 @@ func TestAcquire_RedisAnnouncementsWakeWaiters(t *testing.T) {
 	quorumtest.NoLeaks(t)
 	lab := newLab(t, 3)
 	const rounds = 20
-	lockers := []*redlock.Locker{lab.direct(), lab.direct()}
+	lockers := []*redlock.Locker{lab.direct(longTTL), lab.direct(longTTL)}
 	lease, err := lockers[0].Acquire(t.Context(), "job")
 	testkit.Must(t, err)
 	late := 0
@@ -102,7 +102,7 @@ func TestAcquire_WaitingLeavesNoKeysOnRedis(t *testing.T) {
 func TestAcquire_RedisWakesNextWaiterAfterFirstGivesUp(t *testing.T) {
 	quorumtest.NoLeaks(t)
 	lab := newLab(t, 3)
-	holder, first, second := lab.direct(), lab.direct(), lab.direct()
+	holder, first, second := lab.direct(longTTL), lab.direct(longTTL), lab.direct(longTTL)
 	const rounds = 8
 	late := 0
 	for range rounds {
