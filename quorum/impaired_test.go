@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"math"
+	"strconv"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -152,5 +153,41 @@ func TestOwnLeftover_OfReaderDoesNotHideRealReader(t *testing.T) {
 			t.Errorf("the writer failed with %v, want a held lock", miss)
 		}
 		f.release(holder)
+	})
+}
+
+// One node is near, and a quorum needs a distant one. If the latency were that of the near node, calls would give up on the others.
+func TestLatency_IsThatOfQuorumAlthoughOneNodeIsNear(t *testing.T) {
+	const far = 60 * ms
+	homeFirst := terms
+	homeFirst.HomeFirst = true
+	inBubbles(t, map[string]func(*testing.T, *quorum.Engine, *memnode.Node){
+		"the distant home votes first": func(t *testing.T, e *quorum.Engine, _ *memnode.Node) {
+			for i := range 5 {
+				claim, err := e.Acquire(t.Context(), "job", strconv.Itoa(i), homeFirst)
+				testkit.Must(t, err)
+				testkit.Must(t, claim.Release(t.Context(), 0))
+				time.Sleep(sec)
+			}
+		},
+		"a hand-over knows that the home lacks the lock": func(t *testing.T, e *quorum.Engine, home *memnode.Node) {
+			home.Ask(t.Context(), []quorum.Op{{Kind: quorum.Acquire, Key: "job", Value: "stale", TTL: time.Minute}})
+			claim, err := e.Acquire(t.Context(), "job", "first", terms)
+			testkit.Must(t, err)
+			time.Sleep(sec)
+			done := make(chan error, 1)
+			claim.HandOver("second", terms, func(_ *quorum.Claim, err error) bool { done <- err; return false })
+			testkit.Must(t, <-done)
+		},
+	}, func(t *testing.T, use func(*testing.T, *quorum.Engine, *memnode.Node)) {
+		e, nodes := ranked(t)
+		for rank, roundTrip := range []time.Duration{far, ms, far} {
+			nodes[rank].Delay(roundTrip/2, roundTrip/2)
+		}
+		useForAWhile(t, e)
+		use(t, e, nodes[0])
+		if got := e.Latency(); got < far*3/4 {
+			t.Errorf("the latency is %v, want about %v", got, far)
+		}
 	})
 }

@@ -122,6 +122,13 @@ func (n *Node) Lags(now clock.Instant, hedge time.Duration) bool {
 	return n.steadyTrip > hedge || n.silence(now) >= 2*n.roundTrip+hedge && !n.behind()
 }
 
+// isSteadilySlowerThan reports whether each of the node's latest two replies took longer than limit.
+func (n *Node) isSteadilySlowerThan(limit time.Duration) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.steadyTrip > limit
+}
+
 // silence returns the node's silence. The caller holds mu.
 func (n *Node) silence(now clock.Instant) time.Duration {
 	if n.inFlight > 0 {

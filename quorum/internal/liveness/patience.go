@@ -18,6 +18,7 @@ const (
 	ReplyNotNeeded Patience = -1
 	// UntilOverdue is for a caller that blocks other clients while it waits. It gives up as soon as the node is slower than usual, or
 	// slower than the other nodes by the hedge delay. Without the second rule, a node that is always late would never be overdue.
+	// It does not wait at all for a node whose latest replies took longer than the hedge delay.
 	UntilOverdue Patience = 0
 	// UntilStalled is for a caller that can report that it does not know the result.
 	UntilStalled = Patience(stallTime)
@@ -41,8 +42,11 @@ func (n *Node) PatienceLeft(now clock.Instant, limit Patience, waited, hedge tim
 	if length > stallTime+hedge {
 		chance = MinHedgeDelay
 	}
-	if limit == ReplyNotNeeded {
+	switch {
+	case limit == ReplyNotNeeded:
 		return chance - waited
+	case limit == UntilOverdue && n.isSteadilySlowerThan(hedge):
+		return 0
 	}
 	left := max(time.Duration(limit), 2*roundTrip) + hedge - length
 	if limit == UntilOverdue { // a split vote blocks other clients, so it cannot afford that chance

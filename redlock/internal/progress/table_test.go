@@ -124,6 +124,7 @@ var repaired = []struct{ name, id string }{
 	{"forgetful-scan", "3/full-semaphore/restart:slow400"},
 	{"crowd", "3far/lock/crowd:dead"},
 	{"stranded-clients", "3/lock/stranded"},
+	{"distant-late-node", "3far/try/slow400"},
 }
 
 func TestProgress_RepairedFaults(t *testing.T) {
