@@ -26,12 +26,16 @@ func alarmf(check, format string, args ...any) alarm {
 func tolerates(r, like *result, f fault) []alarm {
 	want := like.scores(steady, healed)
 	maps.DeleteFunc(want, func(lane string, _ *score) bool { return f.spares(lane) })
-	return compare("tolerates", r.scores(steady, healed), want, r.unit, r.crowding())
+	return compare("tolerates", r.scores(steady, healed), want, r.unit, func(usual time.Duration) time.Duration {
+		return time.Duration(r.crowding()) * (2*usual + 3*r.unit/10) // each client of a crowd waits longer for its turn
+	})
 }
 
 // recovers holds if, some time after the fault, the run is about as good as one that never had a fault.
 func recovers(r, fresh *result) []alarm {
-	alarms := compare("recovers", r.scores(settled, over), fresh.scores(settled, over), r.unit, 1)
+	alarms := compare("recovers", r.scores(settled, over), fresh.scores(settled, over), r.unit, func(usual time.Duration) time.Duration {
+		return max(2*usual, r.unit+usual) + 3*r.unit/10 // a call may wait for a TTL or a quarantine, and then for its turn
+	})
 	if got, want := r.messages(settled, over), fresh.messages(settled, over); got > 2*want+100 {
 		alarms = append(alarms, alarmf("recovers/messages", "%d instead of %d", got, want))
 	}
@@ -41,9 +45,9 @@ func recovers(r, fresh *result) []alarm {
 // fewestCalls is the smallest number of calls that is not too random for a comparison.
 const fewestCalls = 10
 
-// compare reports the lanes that did much worse than in the reference. crowding is the factor by which the run has more clients
-// than the reference, and by which each of them has to wait longer for its turn.
-func compare(check string, got, want map[string]*score, unit time.Duration, crowding int) (alarms []alarm) {
+// compare reports the lanes that did much worse than in the reference. limit returns how long a call may take, given the
+// longest call of the reference.
+func compare(check string, got, want map[string]*score, unit time.Duration, limit func(usual time.Duration) time.Duration) (alarms []alarm) {
 	for _, lane := range slices.Sorted(maps.Keys(want)) {
 		g, w := cmp.Or(got[lane], &score{}), want[lane]
 		if w.done >= fewestCalls && g.done < w.done/2 {
@@ -56,7 +60,7 @@ func compare(check string, got, want map[string]*score, unit time.Duration, crow
 			alarms = append(alarms, alarmf(check+"/errors", "%s: %d of %d instead of %d: %.200v", lane, g.failed, g.failed+g.done, w.failed, g.err))
 		}
 		// Calls that fail at once are no measure for calls that wait and succeed.
-		if w.failed <= w.done/2 && g.longest > time.Duration(crowding)*(2*w.longest+3*unit/10) {
+		if w.failed <= w.done/2 && g.longest > limit(w.longest) {
 			alarms = append(alarms, alarmf(check+"/stuck", "%s: a call took %v instead of %v", lane, g.longest.Round(ms), w.longest.Round(ms)))
 		}
 	}

@@ -65,7 +65,11 @@ func (r *result) scores(first, last int) map[string]*score {
 		if errors.Is(c.err, errNotJudged) || c.end < from || c.begin > to {
 			continue
 		}
-		s.longest = max(s.longest, min(c.end, to)-c.begin)
+		begin := c.begin
+		if first > healed { // waiting during the fault says nothing about the recovery
+			begin = max(begin, r.samples[healed].at)
+		}
+		s.longest = max(s.longest, min(c.end, to)-begin)
 		switch {
 		case c.end > to:
 		case c.err != nil:
