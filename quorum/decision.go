@@ -31,8 +31,10 @@ type decision struct {
 	gaveUp bool
 
 	mu sync.Mutex
-	// replies counts the votes that are not failures.
-	replies int32
+	// replies counts the votes that are not failures, and received counts those of them that came from a node.
+	replies, received int32
+	// hasEarlierVotes is true if a node's reply to an earlier round has been counted.
+	hasEarlierVotes bool
 	// quorumAfter is how long a quorum of the nodes took to reply, if that left the outcome open. Otherwise it is 0.
 	quorumAfter time.Duration
 	// counted has a bit for each node whose vote has been counted. The bits suffice for up to maxTracked nodes.
@@ -50,6 +52,8 @@ type vote struct {
 	answer Answer
 	// wasSent is true if the vote is the result of a request, and false if it was derived from what the claim already knew.
 	wasSent bool
+	// isEarlier is true if the vote is the result of an earlier round's request. wasSent is then false.
+	isEarlier bool
 }
 
 // A voteCounter counts the votes of one decision.
@@ -94,7 +98,12 @@ func (d *decision) post(v vote) {
 // noteOpen records a vote that has left the outcome open, and wakes the caller if a majority has replied. The caller holds mu.
 func (d *decision) noteOpen(v vote) {
 	if v.answer.Answered() {
-		if d.replies++; v.wasSent && int(d.replies) == d.engine.need {
+		d.replies++
+		d.hasEarlierVotes = d.hasEarlierVotes || v.isEarlier
+		if v.wasSent || v.isEarlier {
+			d.received++
+		}
+		if v.wasSent && int(d.received) == d.engine.need {
 			d.quorumAfter = d.engine.clock.Now().Sub(d.started)
 		}
 	}

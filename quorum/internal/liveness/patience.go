@@ -45,7 +45,7 @@ func (n *Node) PatienceLeft(now clock.Instant, limit Patience, waited, hedge tim
 	switch {
 	case limit == ReplyNotNeeded:
 		return chance - waited
-	case limit == UntilOverdue && n.isSteadilySlowerThan(hedge):
+	case limit == UntilOverdue && n.isSteadilySlowerThan(hedge) && !n.behind():
 		return 0
 	}
 	left := max(time.Duration(limit), 2*roundTrip) + hedge - length
