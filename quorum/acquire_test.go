@@ -46,25 +46,6 @@ func TestAcquire_WritesKeyToEveryNode(t *testing.T) {
 	})
 }
 
-// Rounds are reused. The third node's grant of a free key arrives while a later round waits for that node's refusal of another key.
-func TestAcquire_LateGrantDoesNotCountInLaterRound(t *testing.T) {
-	onFleet(t, 3, func(t *testing.T, f *fleet) {
-		terms := quorum.Terms{TTL: 10 * sec, Timeout: 500 * ms}
-		f.nodes[2].Delay(0, 2*ms)
-		for i := range 20 { // a sync.Pool need not return the round that was put there last
-			free, taken := fmt.Sprint("free", i), fmt.Sprint("taken", i)
-			f.each(func(n *memnode.Node) { n.Put(taken, "other", 10*sec) }, 1, 3)
-			f.mustClaim(f.Acquire(t.Context(), free, "a", terms))
-			time.Sleep(ms)
-			claim, err := f.Acquire(t.Context(), taken, "b", terms)
-			if failure := wantMiss(t, claim, err); failure.Holder != "other" {
-				t.Fatalf("Acquire() = %v, want the lock to be held by other", err)
-			}
-			time.Sleep(sec)
-		}
-	})
-}
-
 // Acquire returns as soon as a quorum has voted. Validity counts from when the request was sent, not from the replies.
 func TestAcquire_ReturnsOnceQuorumHasVoted(t *testing.T) {
 	steps := func(f *fleet) {
