@@ -2,10 +2,7 @@
 
 package dial
 
-import (
-	"net"
-	"time"
-)
+import "net"
 
 // CanPeek reports whether Peek works on this system.
 const CanPeek = false
@@ -13,6 +10,3 @@ const CanPeek = false
 // Peek cannot inspect a socket on this platform. A request therefore fails if it is sent on a connection that the server
 // has just closed.
 func Peek(net.Conn) SocketState { return HasNothing }
-
-// AwaitData returns at once on this platform.
-func AwaitData(net.Conn, time.Duration) {}

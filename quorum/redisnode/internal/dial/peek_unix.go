@@ -6,7 +6,6 @@ import (
 	"crypto/tls"
 	"net"
 	"syscall"
-	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -34,16 +33,6 @@ func Peek(conn net.Conn) SocketState {
 		return HasNothing
 	}
 	return state
-}
-
-// AwaitData blocks the calling thread until a connection's socket has data or has ended, for at most limit in whole milliseconds.
-// It may return sooner. Unlike a read, it does not give the processor to another goroutine.
-func AwaitData(conn net.Conn, limit time.Duration) {
-	if raw, err := socketOf(conn); err == nil {
-		_ = raw.Control(func(fd uintptr) { // the read that follows reports any error
-			_, _ = unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, int(limit.Milliseconds()))
-		})
-	}
 }
 
 // socketOf is RawConn, and also finds the socket below a TLS connection.

@@ -51,9 +51,7 @@ func (p *Pipe) Fetch(ctx context.Context, op quorum.Op, deadline time.Time, to q
 		p.submitOne(op, deadline, to)
 		return
 	}
-	wait := p.chooseWait(l)
 	p.submitOne(op, deadline, to)
-	l.awaitData(wait)
 	if ctx.Done() != nil {
 		defer context.AfterFunc(ctx, func() { p.interruptRead(l) })()
 	}
@@ -101,7 +99,6 @@ func (p *Pipe) leaveReaderRole(l *link) bool {
 func (p *Pipe) awaitReaderRole(l *link) bool {
 	p.mu.Lock()
 	sleeps := p.leaveReaderRole(l)
-	wait := p.chooseWait(l)
 	p.mu.Unlock()
 	if sleeps {
 		select {
@@ -110,13 +107,12 @@ func (p *Pipe) awaitReaderRole(l *link) bool {
 			return false
 		}
 	}
-	l.awaitData(wait)
 	return true
 }
 
 // readsOnDemand reports whether l has a reader only while a batch is in flight. The caller holds mu.
 func (p *Pipe) readsOnDemand(l *link) bool {
-	return p.canPeek(l) && (l.reading.idleStreak == minIdleStreak || p.starvation.Starved())
+	return dial.CanPeek && l.Buffered && p.group == nil && (l.reading.idleStreak == minIdleStreak || p.starvation.Starved())
 }
 
 // resumeReadLoop makes the sleeping read loop the reader. The caller holds the pipe's mu.
