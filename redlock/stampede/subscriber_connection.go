@@ -10,6 +10,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/redlock/internal/redisscript"
 )
 
 // A connection is one Pub/Sub connection of a subscriber. It has two goroutines: sendRequests subscribes and unsubscribes, and
@@ -266,8 +267,12 @@ func (s *subscriber) checkConnection(c *connection) (probe []string, again bool)
 
 // receive reads what the server sends, until the connection fails or is closed.
 func (s *subscriber) receive(c *connection) {
+	var timeout time.Duration // no timeout
+	if redisscript.AvoidsDeadlines(s.client) {
+		timeout = -1 // no call of SetReadDeadline either
+	}
 	for {
-		reply, err := c.pubsub.Receive(s.canceled)
+		reply, err := c.pubsub.ReceiveTimeout(s.canceled, timeout)
 		if m, is := reply.(*redis.Message); is {
 			s.deliver(m.Channel, decodeMessage(m.Payload, s.database))
 		}

@@ -91,6 +91,8 @@ func (r *reader) read(ctx context.Context, count int64, block time.Duration) ([]
 		defer time.AfterFunc(block+time.Second, func() { r.interrupt(ctx) }).Stop()
 		defer r.abortIfMoved(ctx)()
 	}
+	node := r.node
+	defer time.AfterFunc(block+deadAfter, func() { _ = node.Close() }).Stop()
 	messages, err := r.readOn(ctx, conn, count, block)
 	if isRedirect(err) { // the stream's slot is moving, and only the Cluster client follows redirects
 		return r.readShared(ctx, server, count, block)
@@ -100,6 +102,10 @@ func (r *reader) read(ctx context.Context, count int64, block time.Duration) ([]
 	}
 	return messages, err
 }
+
+// deadAfter is how long a read may be overdue before its private connection is closed. That is only needed on a connection without
+// deadlines, so it is longer than the ten seconds after which go-redis gives up.
+const deadAfter = 11 * time.Second
 
 func isRedirect(err error) bool {
 	return redis.HasErrorPrefix(err, "MOVED ") || redis.HasErrorPrefix(err, "ASK ")
@@ -172,6 +178,9 @@ func (r *reader) readGroup(ctx context.Context, conn redisConn, count int64, blo
 	cmd := noRetryRead{conn.Pipeline().XReadGroup(ctx, &redis.XReadGroupArgs{
 		Group: r.member.group, Consumer: r.member.consumer, Streams: []string{r.member.stream, ">"}, Count: count, Block: wait,
 	})}
+	if redisscript.AvoidsDeadlines(r.client) {
+		cmd = withoutReadTimeout(ctx, cmd)
+	}
 	_ = conn.Process(ctx, cmd) // cmd.Result returns the same error
 	streams, err := cmd.Result()
 	redisscript.NoteFailure(ctx, r.client, err)
@@ -186,6 +195,13 @@ func (r *reader) readGroup(ctx context.Context, conn redisConn, count int64, blo
 type noRetryRead struct{ *redis.XStreamSliceCmd }
 
 func (noRetryRead) NoRetry() bool { return true }
+
+// withoutReadTimeout returns a copy of cmd for which go-redis sets no deadline of its own.
+func withoutReadTimeout(ctx context.Context, cmd noRetryRead) noRetryRead {
+	plain := redis.NewXStreamSliceCmd(ctx, cmd.Args()...)
+	plain.SetFirstKeyPos(int8(len(cmd.Args()) - 2)) // the arguments end with the stream and its ID
+	return noRetryRead{plain}
+}
 
 // A redisConn is a client, or a single connection of one.
 type redisConn interface {

@@ -74,3 +74,17 @@ func ForEachServer(ctx context.Context, client redis.UniversalClient, fn func(co
 	}
 	return true, fn(ctx, client)
 }
+
+// AvoidsDeadlines reports whether client has a ReadTimeout of -2, with which applications use connections that have no deadlines, such
+// as those of an SSH tunnel. go-redis nevertheless sets a deadline for blocking commands and for subscriptions, which then fail.
+func AvoidsDeadlines(client redis.UniversalClient) bool {
+	switch c := client.(type) {
+	case interface{ Options() *redis.Options }:
+		return c.Options().ReadTimeout < 0 // NewClient has turned -2 into -1, and -1 into 0
+	case interface{ Options() *redis.ClusterOptions }:
+		return c.Options().ReadTimeout == -2
+	case interface{ Options() *redis.RingOptions }:
+		return c.Options().ReadTimeout == -2
+	}
+	return false
+}
