@@ -44,6 +44,35 @@ func TestDetector_ReportsStarvationFromDelayUntilYieldsAreQuick(t *testing.T) {
 	}
 }
 
+// A caller that keeps its processor makes yields slow. It must neither start the starvation, nor keep it going after its cause.
+func TestDetector_IsNotFedByCallersThatKeepTheirProcessor(t *testing.T) {
+	for name, tc := range map[string]struct{ busyFor, wantEndBy time.Duration }{
+		"one slow reply":         {0, quickYields * time.Microsecond},
+		"a process that is busy": {time.Second + delay, time.Second + 2*delay + pausePeriod},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				time.Sleep(pauseLength)
+				began, kept := time.Now(), false
+				var d Detector
+				d.yield = func() {
+					for time.Sleep(time.Microsecond); d.MayKeepProcessor() && time.Since(began) < time.Minute; kept = true {
+						time.Sleep(pauseLength / 2)
+					}
+					if time.Since(began) < tc.busyFor {
+						time.Sleep(delay)
+					}
+				}
+				d.Observe(delay)
+				d.watcher.Wait()
+				if took := time.Since(began); took > tc.wantEndBy || kept != (tc.busyFor > 0) || d.MayKeepProcessor() {
+					t.Errorf("the starvation ended after %v, want at most %v; callers have kept their processor: %t", took, tc.wantEndBy, kept)
+				}
+			})
+		})
+	}
+}
+
 func TestDetector_CloseStopsGoroutineDuringStarvation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := Detector{yield: func() { time.Sleep(delay) }}

@@ -113,7 +113,7 @@ func newLaneClient(t *testing.T, configure func(*laneClient, *redis.Options)) *l
 	c := newTappedClient(t, configure)
 	testkit.Eventually(t, "a lane is open", func() bool {
 		c.awaitVerdict(lockOp(quorum.Extend, "held"), quorum.Mine)
-		if c.node.Pipe().Lanes().Open == 1 && len(c.openTaps()) == 2 {
+		if c.node.Pipe().State().Lanes == 1 && len(c.openTaps()) == 2 {
 			return true
 		}
 		if len(c.openTaps()) == 1 {
@@ -310,7 +310,7 @@ func TestProveLane_WritesNothingToAnotherServer(t *testing.T) {
 	testkit.Must(t, err)
 	c.leadTo(other.Addr())
 	c.node.Pipe().OpenLane()
-	testkit.Eventually(t, "the attempt has ended", func() bool { s := c.node.Pipe().Lanes(); return s.Failed || s.Open > 1 })
+	testkit.Eventually(t, "the attempt has ended", func() bool { s := c.node.Pipe().State(); return s.LaneFailed || s.Lanes > 1 })
 	if keys, err := other.Client.Keys(t.Context(), "*").Result(); err != nil || len(keys) > 0 {
 		t.Errorf("the other server has the keys %q (error %v), want none", keys, err)
 	}
@@ -323,8 +323,8 @@ func TestProveLanes_AreGivenUpAtMaxClients(t *testing.T) {
 	testkit.Must(t, c.primary.Do(t.Context(), "CONFIG", "SET", "maxclients", 1))
 	c.leadTo(c.primary.Addr())
 	c.node.Pipe().OpenLane()
-	testkit.Eventually(t, "the server has refused a lane", func() bool { return c.node.Pipe().Lanes().Failed })
-	if open := c.node.Pipe().Lanes().Open; open > 0 {
+	testkit.Eventually(t, "the server has refused a lane", func() bool { return c.node.Pipe().State().LaneFailed })
+	if open := c.node.Pipe().State().Lanes; open > 0 {
 		t.Errorf("the node keeps %d lanes", open)
 	}
 	for range 20 {
@@ -412,7 +412,7 @@ func (c *groupClient) keepBusy() (stop func()) {
 func (c *groupClient) awaitOverlap() {
 	c.t.Helper()
 	defer c.keepBusy()()
-	testkit.Eventually(c.t, "three batches are in flight", func() bool { return c.node.Pipe().Lanes().Busy >= 3 })
+	testkit.Eventually(c.t, "three batches are in flight", func() bool { return c.node.Pipe().State().Busy >= 3 })
 }
 
 func TestProveLanes_OpenUnderLoadAndCloseWhenIdle(t *testing.T) {

@@ -5,7 +5,6 @@ package conn
 import (
 	"cmp"
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
@@ -24,9 +23,7 @@ import (
 
 // A Conn is a connection to a server. [Connector.Open] opens it, and its exported fields do not change afterwards.
 type Conn struct {
-	Socket net.Conn
-	// Buffered is true if the kernel buffers writes, so that a small write to an idle connection does not block.
-	Buffered bool
+	Socket dial.Socket
 	// Sample is the reading of the server's clock that was taken while connecting.
 	Sample wire.Sample
 	Opened time.Time
@@ -134,8 +131,7 @@ func (c *Connector) Open(ctx context.Context, to *Conn, p *dial.Progress, hooks 
 	}
 	to.Sample.Received, to.Sample.Node = c.clock.Now(), time.Duration(now.UnixNano())
 	_ = to.dialed.SetDeadline(time.Time{}) // remove the deadline of go-redis; the owner notices a silent connection
-	to.Socket = to.dialed.Socket()
-	to.Buffered, to.Opened = isBuffered(to.Socket), time.Now()
+	to.Socket, to.Opened = *to.dialed.Socket(), time.Now()
 	return nil
 }
 
@@ -187,16 +183,6 @@ func (c *Connector) nameStep(ctx context.Context, err error, p *dial.Progress) e
 		return fmt.Errorf("%s got no reply in time: %w", step, err)
 	}
 	return err
-}
-
-// isBuffered reports whether a small write to an idle connection never blocks, since the kernel buffers it. It returns
-// false for connections of unknown types, which come from a caller's Dialer.
-func isBuffered(socket net.Conn) bool {
-	switch socket.(type) {
-	case *net.TCPConn, *net.UnixConn, *tls.Conn:
-		return true
-	}
-	return false
 }
 
 // ReadRunID returns the run_id of the server process behind cn.

@@ -3,7 +3,6 @@ package dial
 import (
 	"bytes"
 	"context"
-	"crypto/tls"
 	"errors"
 	"net"
 	"os"
@@ -12,8 +11,9 @@ import (
 	"time"
 )
 
-// A Conn is a connection that dials lazily, on its first Read or Write. As for any net.Conn, the deadline methods and Close
-// may be called from any goroutine. Read and Write must be called by one goroutine at a time, as go-redis does.
+// A Conn is a connection for go-redis that dials lazily, on its first Read or Write. A deadline that is set before a Read or Write
+// holds whatever the Dialer has returned. The deadline methods and Close may be called from any goroutine. Read and Write must be
+// called by one goroutine at a time, as go-redis does.
 type Conn struct {
 	dialer        *Dialer
 	network, addr string
@@ -23,7 +23,7 @@ type Conn struct {
 
 	mu sync.Mutex
 	// real is the dialed connection, or nil until the dial succeeds.
-	real net.Conn
+	real *Socket
 	// failed is the error of the dial, if it has failed.
 	failed  error
 	closed  bool
@@ -42,7 +42,8 @@ func (c *Conn) Write(b []byte) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	n, err := real.Write(b)
+	_, by := c.deadlines()
+	n, err := real.WriteBy(by, b)
 	if err != nil && !c.heard {
 		err = unreadAlert(real, err)
 	}
@@ -56,13 +57,11 @@ const unreadTime = 10 * time.Millisecond
 // unreadAlert returns the TLS alert that explains why a write has failed, or err if there is none. With TLS 1.3 a
 // server rejects the client's certificate only after the client has finished the handshake, so that the first write
 // may find the connection closed.
-func unreadAlert(real net.Conn, err error) error {
-	secure, is := real.(*tls.Conn)
-	if !is || errors.Is(err, os.ErrDeadlineExceeded) {
+func unreadAlert(real *Socket, err error) error {
+	if !real.Secure || errors.Is(err, os.ErrDeadlineExceeded) {
 		return err
 	}
-	_ = secure.SetReadDeadline(time.Now().Add(unreadTime))
-	if _, unread := secure.Read(make([]byte, 1)); TLSAlert(unread) != "" {
+	if _, unread := real.ReadBy(time.Now().Add(unreadTime), make([]byte, 1)); TLSAlert(unread) != "" {
 		return unread
 	}
 	return err
@@ -74,7 +73,8 @@ func (c *Conn) Read(b []byte) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	n, err := real.Read(b)
+	by, _ := c.deadlines()
+	n, err := real.ReadBy(by, b)
 	if !c.heard && n > 0 {
 		c.heard, c.refusal = true, refusal(b[:n])
 	}
@@ -94,7 +94,7 @@ func (c *Conn) explain(err error) error {
 		return err
 	}
 	advice := "the server closed the connection without a reply: it may have stopped; if the server uses TLS, write rediss://"
-	if _, secure := c.Socket().(*tls.Conn); secure {
+	if real := c.Socket(); real != nil && real.Secure {
 		advice = "the server closed the connection without a reply: check whether it wants a client certificate"
 	}
 	return &LayerError{&AdvisedError{err, advice + "; if it is a proxy that does not know HELLO, use the server itself"}}
@@ -119,7 +119,7 @@ func refusal(reply []byte) error {
 }
 
 // open returns the real connection. The first call dials it.
-func (c *Conn) open() (net.Conn, error) {
+func (c *Conn) open() (*Socket, error) {
 	real, by, err := c.state()
 	if real != nil || err != nil {
 		return real, err
@@ -134,14 +134,14 @@ func (c *Conn) open() (net.Conn, error) {
 }
 
 // Socket returns the dialed connection inside c, or nil if c is not open.
-func (c *Conn) Socket() net.Conn {
+func (c *Conn) Socket() *Socket {
 	real, _, _ := c.state()
 	return real
 }
 
 // state returns the real connection, or the error of the dial. If both are nil, no dial has finished yet, and dialBy is the
 // deadline for dialing.
-func (c *Conn) state() (real net.Conn, dialBy time.Time, err error) {
+func (c *Conn) state() (real *Socket, dialBy time.Time, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.closed {
@@ -151,7 +151,7 @@ func (c *Conn) state() (real net.Conn, dialBy time.Time, err error) {
 }
 
 // opened records the result of the dial. Close may have been called meanwhile.
-func (c *Conn) opened(real net.Conn, err error) (net.Conn, error) {
+func (c *Conn) opened(real *Socket, err error) (*Socket, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if err == nil && c.closed {
@@ -162,8 +162,6 @@ func (c *Conn) opened(real net.Conn, err error) (net.Conn, error) {
 		c.failed = err
 		return nil, err
 	}
-	_ = real.SetReadDeadline(c.readBy)
-	_ = real.SetWriteDeadline(c.writeBy)
 	c.real = real
 	// Closing the node interrupts reads, which would otherwise block until their deadline.
 	context.AfterFunc(c.ctx, func() { _ = real.Close() })
@@ -174,43 +172,47 @@ func (c *Conn) opened(real net.Conn, err error) (net.Conn, error) {
 func (c *Conn) Close() error {
 	c.cancel()
 	c.mu.Lock()
-	defer c.mu.Unlock()
+	real := c.real
 	c.closed = true
-	if c.real == nil {
+	c.mu.Unlock()
+	if real == nil {
 		return nil
 	}
-	if err := c.real.Close(); !errors.Is(err, net.ErrClosed) {
+	if err := real.Close(); !errors.Is(err, net.ErrClosed) {
 		return err
 	}
 	return nil
 }
 
 // SetDeadline implements [net.Conn].
-func (c *Conn) SetDeadline(t time.Time) error { return c.setDeadlines(&t, &t) }
+func (c *Conn) SetDeadline(t time.Time) error {
+	return errors.Join(c.SetReadDeadline(t), c.SetWriteDeadline(t))
+}
 
 // SetReadDeadline implements [net.Conn].
-func (c *Conn) SetReadDeadline(t time.Time) error { return c.setDeadlines(&t, nil) }
-
-// SetWriteDeadline implements [net.Conn].
-func (c *Conn) SetWriteDeadline(t time.Time) error { return c.setDeadlines(nil, &t) }
-
-// setDeadlines sets deadlines on the real connection, or stores them until it is open.
-func (c *Conn) setDeadlines(read, write *time.Time) (err error) {
+func (c *Conn) SetReadDeadline(t time.Time) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if read != nil {
-		c.readBy = *read
-		if c.real != nil {
-			err = c.real.SetReadDeadline(*read)
-		}
+	if c.readBy = t; c.real != nil {
+		_ = c.real.SetReadDeadline(t) // Read makes up for a failure
 	}
-	if write != nil && err == nil {
-		c.writeBy = *write
-		if c.real != nil {
-			err = c.real.SetWriteDeadline(*write)
-		}
+	return nil
+}
+
+// SetWriteDeadline implements [net.Conn].
+func (c *Conn) SetWriteDeadline(t time.Time) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.writeBy = t; c.real != nil {
+		_ = c.real.SetWriteDeadline(t) // Write makes up for a failure
 	}
-	return err
+	return nil
+}
+
+func (c *Conn) deadlines() (read, write time.Time) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.readBy, c.writeBy
 }
 
 // LocalAddr implements [net.Conn].
@@ -235,26 +237,14 @@ type address struct{ c *Conn }
 func (a address) Network() string { return a.c.network }
 func (a address) String() string  { return a.c.addr }
 
-// SyscallConn lets go-redis check whether an idle connection is dead. If the connection exposes no socket, as with TLS or
-// before the dial, the check always passes.
+// SyscallConn is like [Socket.SyscallConn]. Before the dial, the check of go-redis always passes.
 func (c *Conn) SyscallConn() (syscall.RawConn, error) {
-	real, _, err := c.state()
-	if err != nil {
+	switch real, _, err := c.state(); {
+	case err != nil:
 		return nil, err
+	case real == nil:
+		return noDescriptor{}, nil
+	default:
+		return real.SyscallConn()
 	}
-	return RawConn(real)
 }
-
-// RawConn returns the socket of conn. If conn is nil or exposes no socket, the result does nothing and reports no error.
-func RawConn(conn net.Conn) (syscall.RawConn, error) {
-	if socket, ok := conn.(syscall.Conn); ok {
-		return socket.SyscallConn()
-	}
-	return noSocket{}, nil
-}
-
-type noSocket struct{}
-
-func (noSocket) Control(func(uintptr)) error    { return nil }
-func (noSocket) Read(func(uintptr) bool) error  { return nil }
-func (noSocket) Write(func(uintptr) bool) error { return nil }

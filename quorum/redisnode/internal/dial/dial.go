@@ -72,7 +72,7 @@ type Dialer struct {
 }
 
 type keptConn struct {
-	net.Conn
+	*Socket
 	target *lookup.Candidate
 	expiry *time.Timer
 }
@@ -90,19 +90,14 @@ func New(opts *redis.Options) *Dialer {
 	return d
 }
 
-// handshake starts TLS on plain, and closes plain if that fails. Unlike the handshake of go-redis, it honors ctx.
-func (d *Dialer) handshake(ctx context.Context, plain net.Conn, addr string) (net.Conn, error) {
+// startTLS puts TLS on top of plain. It does no I/O.
+func (d *Dialer) startTLS(plain net.Conn, addr string) net.Conn {
 	config := d.secure
 	if config.ServerName == "" {
 		config = config.Clone()
 		config.ServerName, _, _ = net.SplitHostPort(addr) // if addr is malformed, the handshake fails and says why
 	}
-	secure := tls.Client(plain, config)
-	if err := secure.HandshakeContext(ctx); err != nil {
-		_ = plain.Close()
-		return nil, err
-	}
-	return secure, nil
+	return tls.Client(plain, config)
 }
 
 // Conn returns a connection that is not open yet. Its dial records each step in p.
@@ -123,14 +118,14 @@ func (d *Dialer) DialAhead(ctx context.Context, network, addr string) error {
 }
 
 // Dial opens a connection at once. If the dialer has a Finder, Dial also returns the candidate that it has connected to.
-func (d *Dialer) Dial(ctx context.Context, network, addr string) (net.Conn, *lookup.Candidate, error) {
+func (d *Dialer) Dial(ctx context.Context, network, addr string) (*Socket, *lookup.Candidate, error) {
 	var p Progress
 	c, err := d.open(ctx, network, addr, time.Time{}, &p)
 	return c, p.Target(), p.Attribute(err)
 }
 
 // keep stores a connection for takeKept.
-func (d *Dialer) keep(c net.Conn, target *lookup.Candidate) {
+func (d *Dialer) keep(c *Socket, target *lookup.Candidate) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.stopped {
@@ -141,7 +136,7 @@ func (d *Dialer) keep(c net.Conn, target *lookup.Candidate) {
 }
 
 // takeKept returns a connection that was opened in advance and is still usable, or nil. It records the target in p.
-func (d *Dialer) takeKept(p *Progress) net.Conn {
+func (d *Dialer) takeKept(p *Progress) *Socket {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for len(d.kept) > 0 {
@@ -149,9 +144,9 @@ func (d *Dialer) takeKept(p *Progress) net.Conn {
 		d.kept = d.kept[1:]
 		// Redis sends nothing before the first command, so pending data means that it has rejected the connection. With
 		// TLS, pending data may just be session tickets.
-		if state := Peek(c.Conn); c.expiry.Stop() && (state == HasNothing || state == HasData && d.usesTLS) {
+		if state := c.Peek(); c.expiry.Stop() && (state == HasNothing || state == HasData && c.Secure) {
 			p.target.Store(c.target)
-			return c.Conn
+			return c.Socket
 		}
 		_ = c.Close()
 	}
@@ -186,13 +181,13 @@ func (d *Dialer) start(dial func() error) bool {
 
 // dialed is the result of a dial.
 type dialed struct {
-	conn net.Conn
+	conn *Socket
 	err  error
 }
 
 // openAddress dials addr, and gives up when ctx is done or the dial timeout passes. It does not wait for a dial function that
 // is still running at that point; a connection that arrives later is closed.
-func (d *Dialer) openAddress(ctx context.Context, network, addr string, p *Progress) (net.Conn, error) {
+func (d *Dialer) openAddress(ctx context.Context, network, addr string, p *Progress) (*Socket, error) {
 	began := time.Now()
 	ctx, cancel := context.WithTimeout(ctx, d.timeout)
 	defer cancel()
@@ -227,16 +222,27 @@ func (d *Dialer) openAddress(ctx context.Context, network, addr string, p *Progr
 }
 
 // dialAddress opens a connection to addr, with TLS if the options have it.
-func (d *Dialer) dialAddress(ctx context.Context, network, addr string, p *Progress) (net.Conn, error) {
+func (d *Dialer) dialAddress(ctx context.Context, network, addr string, p *Progress) (*Socket, error) {
 	var c net.Conn
 	err := usercode.Func{Name: "redlock: a Dialer"}.Call(func() (err error) {
 		c, err = d.dial(p.traceDial(ctx, d.usesTLS), network, addr)
 		return err
 	})
-	if err == nil && d.secure != nil {
-		return d.handshake(ctx, c, addr)
+	if err != nil {
+		return nil, err
 	}
-	return c, err
+	if d.secure != nil {
+		c = d.startTLS(c, addr)
+	}
+	// The application's Dialer may not have done the handshake either. The first write would do it, but without a read deadline.
+	if secure, is := c.(*tls.Conn); is {
+		p.Reach(stepTLS)
+		if err := secure.HandshakeContext(ctx); err != nil {
+			_ = c.Close()
+			return nil, err
+		}
+	}
+	return NewSocket(c), nil
 }
 
 // interrupted returns the error of a dial that was canceled during the given step, or has timed out. within names the limit.

@@ -30,7 +30,7 @@ func (d *Dialer) LookupTimeout() time.Duration {
 
 // open dials addr, or the candidate that p is pinned to, or else a candidate of the Finder. It gives up when ctx is done, the dialer
 // is stopped, or the deadline passes, if there is one.
-func (d *Dialer) open(ctx context.Context, network, addr string, deadline time.Time, p *Progress) (net.Conn, error) {
+func (d *Dialer) open(ctx context.Context, network, addr string, deadline time.Time, p *Progress) (*Socket, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	if !deadline.IsZero() {
@@ -50,7 +50,7 @@ func (d *Dialer) open(ctx context.Context, network, addr string, deadline time.T
 
 // openCandidate dials the candidates of the Finder until one accepts the connection. A lookup does not count against the dial
 // timeout, because its requests have dials of their own.
-func (d *Dialer) openCandidate(ctx context.Context, network string, p *Progress) (net.Conn, error) {
+func (d *Dialer) openCandidate(ctx context.Context, network string, p *Progress) (*Socket, error) {
 	ctx, cancel := context.WithTimeout(ctx, d.LookupTimeout()+d.timeout)
 	defer cancel()
 	for tries := 1; ; tries++ {

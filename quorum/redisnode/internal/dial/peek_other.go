@@ -2,11 +2,13 @@
 
 package dial
 
-import "net"
+import "time"
 
-// CanPeek reports whether Peek works on this system.
-const CanPeek = false
+const canPeek = false
 
 // Peek cannot inspect a socket on this platform. A request therefore fails if it is sent on a connection that the server
 // has just closed.
-func Peek(net.Conn) SocketState { return HasNothing }
+func (*Socket) Peek() SocketState { return HasNothing }
+
+// AwaitData returns at once on this platform.
+func (*Socket) AwaitData(time.Duration) {}

@@ -3,24 +3,21 @@
 package dial
 
 import (
-	"crypto/tls"
-	"net"
-	"syscall"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
 
-// CanPeek reports whether Peek works on this system.
-const CanPeek = true
+const canPeek = true
 
-// Peek returns the state of a connection's socket. It does not disturb a concurrent read.
-func Peek(conn net.Conn) SocketState {
-	raw, err := socketOf(conn)
-	if err != nil {
-		return HasEnded
+// Peek returns the state of the descriptor below the connection, or HasNothing if there is none. It does not disturb a concurrent
+// read.
+func (s *Socket) Peek() SocketState {
+	if s.raw == nil {
+		return HasNothing
 	}
 	state := HasNothing
-	err = raw.Control(func(fd uintptr) {
+	err := s.raw.Control(func(fd uintptr) {
 		var b [1]byte
 		switch n, _, err := unix.Recvfrom(int(fd), b[:], unix.MSG_PEEK|unix.MSG_DONTWAIT); {
 		case err == nil && n > 0:
@@ -35,10 +32,12 @@ func Peek(conn net.Conn) SocketState {
 	return state
 }
 
-// socketOf is RawConn, and also finds the socket below a TLS connection.
-func socketOf(conn net.Conn) (syscall.RawConn, error) {
-	if secure, ok := conn.(*tls.Conn); ok {
-		conn = secure.NetConn()
+// AwaitData blocks the calling thread until the descriptor has data or has ended, for at most limit in whole milliseconds. Unlike a
+// read, it does not give the processor to another goroutine.
+func (s *Socket) AwaitData(limit time.Duration) {
+	if s.raw != nil {
+		_ = s.raw.Control(func(fd uintptr) { // the read that follows reports any error
+			_, _ = unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, int(limit.Milliseconds()))
+		})
 	}
-	return RawConn(conn)
 }

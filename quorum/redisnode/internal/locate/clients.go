@@ -153,7 +153,7 @@ func (f *primaryFollower) dial(ctx context.Context, network, addr string) (net.C
 		return nil, explain.WithLookupAdvice(err)
 	}
 	f.finder.Succeeded(target, "")
-	c := &followedConn{Conn: socket, target: target, follower: f}
+	c := &followedConn{Socket: socket, target: target, follower: f}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if len(f.conns) == 0 {
@@ -193,14 +193,14 @@ func (f *primaryFollower) leaveOthers(named *lookup.Candidate) {
 	for c := range f.conns {
 		if c.target.Addr != named.Addr && (named.HasMajority() || named.IsNewerThan(c.target)) {
 			c.abandoned.Store(true)
-			_ = c.Conn.Close() // the socket may be closed already
+			_ = c.Socket.Close() // the socket may be closed already
 		}
 	}
 }
 
 // A followedConn is a connection of a primaryFollower.
 type followedConn struct {
-	net.Conn
+	*dial.Socket
 	target   *lookup.Candidate
 	follower *primaryFollower
 	// abandoned is true once the follower has closed the socket.
@@ -217,7 +217,7 @@ func (c *followedConn) Close() error {
 	if last {
 		stop()
 	}
-	return c.Conn.Close()
+	return c.Socket.Close()
 }
 
 // SyscallConn lets go-redis check whether an idle connection is dead.
@@ -225,5 +225,5 @@ func (c *followedConn) SyscallConn() (syscall.RawConn, error) {
 	if c.abandoned.Load() {
 		return nil, net.ErrClosed // a TLS connection has no socket that would show this
 	}
-	return dial.RawConn(c.Conn)
+	return c.Socket.SyscallConn()
 }

@@ -3,7 +3,6 @@ package operator
 import (
 	"cmp"
 	"context"
-	"crypto/tls"
 	"math"
 	"net"
 	"strconv"
@@ -55,8 +54,8 @@ func (s *Server) Examine(ctx context.Context) (quorum.Examination, error) {
 		return x, s.Failure(err)
 	}
 	x.NoInfoInScripts = info != "" && s.refusesInfoInScripts(ctx, client)
-	socket := s.Socket(last)
-	s.examineAccess(ctx, client, socket, &x)
+	socket, isSecure := s.Transport(last)
+	s.examineAccess(ctx, client, socket, isSecure, &x)
 	if s.Group != nil {
 		s.examineGroup(ctx, client, socket, infoFields(info), &x)
 	} else {
@@ -136,11 +135,7 @@ func number(text string, most int64) int64 {
 
 // examineAccess checks how well the server is protected from other clients, using the open connection of client and a
 // second, anonymous connection. Fields of x that it cannot determine stay false.
-func (s *Server) examineAccess(ctx context.Context, client *redis.Client, socket net.Conn, x *quorum.Examination) {
-	secure, isSecure := socket.(*tls.Conn)
-	if isSecure {
-		socket = secure.NetConn()
-	}
+func (s *Server) examineAccess(ctx context.Context, client *redis.Client, socket net.Conn, isSecure bool, x *quorum.Examination) {
 	if _, overTCP := socket.(*net.TCPConn); !overTCP {
 		return // a Unix socket, or a custom Dialer that may do its own encryption
 	}

@@ -36,8 +36,9 @@ type Server struct {
 	// Failure adds the server's name and advice to an error. If rights is given and the error is NOPERM, the advice is to
 	// grant those rights.
 	Failure func(err error, rights ...string) error
-	// Socket returns the network connection inside a connection from Options.Dialer.
-	Socket func(net.Conn) net.Conn
+	// Transport returns the network connection inside a connection from Options.Dialer, below TLS, and whether there is TLS. It
+	// returns nil if the connection is closed.
+	Transport func(net.Conn) (transport net.Conn, secure bool)
 	// AcceptsAnonymous reports whether the server accepts writes from clients without a password or a certificate.
 	AcceptsAnonymous func(context.Context) bool
 }

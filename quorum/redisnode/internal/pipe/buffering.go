@@ -2,10 +2,6 @@ package pipe
 
 import "time"
 
-// longestBuffering limits how long Batch holds requests back. A batch is usually complete within microseconds. The limit
-// protects other callers if the goroutine that collects the batch gets no CPU time.
-const longestBuffering = 10 * time.Millisecond
-
 // A buffering keeps requests back, so that they share a script call. The pipe's mu guards it.
 type buffering struct {
 	// batches is the number of calls of Batch whose send function has not been called yet.

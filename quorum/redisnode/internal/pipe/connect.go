@@ -20,23 +20,6 @@ import (
 // the oldest attempt gets all the time that the options allow, and while requests keep coming, further attempts start in
 // parallel. The first attempt to succeed cancels the rest.
 
-const (
-	// secondAttemptAfter is the minimum delay before a second parallel attempt, and nextAttemptAfter before each further
-	// attempt.
-	secondAttemptAfter = 500 * time.Millisecond
-	nextAttemptAfter   = time.Second
-	// maxAttempts limits parallel attempts. At the limit, a new attempt replaces the second oldest.
-	maxAttempts = 4
-	// maxAttemptGoroutines limits the goroutines of attempts, including canceled attempts. A canceled attempt keeps running
-	// if a credentials provider ignores its context.
-	maxAttemptGoroutines = 16
-	// Once the server has rejected rejectionBurst connections in quick succession, for example for a wrong password,
-	// requests fail immediately with that error until rejectionBackoff has passed. Otherwise a caller's retry loop would
-	// open a connection per call.
-	rejectionBurst   = 8
-	rejectionBackoff = 100 * time.Millisecond
-)
-
 // opening is the state of the attempts to connect. The pipe's mu guards it, except goroutines.
 type opening struct {
 	// attempts are the connections that are being opened, oldest first.

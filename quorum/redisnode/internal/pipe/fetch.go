@@ -13,16 +13,8 @@ import (
 // reads its own reply, while the read loop sleeps. Exactly one goroutine reads whenever a batch is in flight.
 //
 // In a process that is short of CPU time, each wake-up can cost a time slice of 10 ms. There, the read loop sleeps whenever the
-// connection is idle, and every caller of Fetch that finds it idle reads its own reply.
-
-const (
-	// maxCallerRead limits how long a caller of Fetch reads from the connection before the read loop takes over. The limit
-	// is needed because a caller that is reading does not notice that its engine is closing.
-	maxCallerRead = 100 * time.Millisecond
-	// minIdleStreak is how many calls in a row must find the connection idle before callers read their own replies, unless the
-	// process is short of CPU time. Concurrent callers are faster with the read loop.
-	minIdleStreak = 16
-)
+// connection is idle, and every caller of Fetch that finds it idle reads its own reply. If the server is near, the reader also waits
+// in the kernel instead of the network poller, which runs only every 10 ms while all processors are busy.
 
 // A readerRole says which goroutine reads from a connection.
 type readerRole uint8
@@ -51,7 +43,11 @@ func (p *Pipe) Fetch(ctx context.Context, op quorum.Op, deadline time.Time, to q
 		p.submitOne(op, deadline, to)
 		return
 	}
+	inKernel := p.waitsInKernel(l)
 	p.submitOne(op, deadline, to)
+	if inKernel {
+		l.Socket.AwaitData(maxKernelWait)
+	}
 	if ctx.Done() != nil {
 		defer context.AfterFunc(ctx, func() { p.interruptRead(l) })()
 	}
@@ -98,7 +94,7 @@ func (p *Pipe) leaveReaderRole(l *link) bool {
 // awaitReaderRole blocks the read loop until it has to read the next reply. It returns false if l is closed first.
 func (p *Pipe) awaitReaderRole(l *link) bool {
 	p.mu.Lock()
-	sleeps := p.leaveReaderRole(l)
+	sleeps, inKernel := p.leaveReaderRole(l), p.waitsInKernel(l)
 	p.mu.Unlock()
 	if sleeps {
 		select {
@@ -107,12 +103,21 @@ func (p *Pipe) awaitReaderRole(l *link) bool {
 			return false
 		}
 	}
+	if inKernel && !l.decoder.HasBuffered() {
+		l.Socket.AwaitData(maxKernelWait)
+	}
 	return true
 }
 
-// readsOnDemand reports whether l has a reader only while a batch is in flight. The caller holds mu.
+// waitsInKernel reports whether the reader of l should keep its processor until the next reply arrives. The caller holds mu.
+func (p *Pipe) waitsInKernel(l *link) bool {
+	return p.starvation.MayKeepProcessor() && p.box.distance <= maxKernelDistance && p.readsOnDemand(l)
+}
+
+// readsOnDemand reports whether l has a reader only while a batch is in flight. On a group it never has, because a reply there has
+// several parts. The caller holds mu.
 func (p *Pipe) readsOnDemand(l *link) bool {
-	return dial.CanPeek && l.Buffered && p.group == nil && (l.reading.idleStreak == minIdleStreak || p.starvation.Starved())
+	return p.group == nil && !l.Socket.NeedsReader() && (l.reading.idleStreak == minIdleStreak || p.starvation.Starved())
 }
 
 // resumeReadLoop makes the sleeping read loop the reader. The caller holds the pipe's mu.
@@ -136,6 +141,6 @@ func (p *Pipe) interruptRead(l *link) {
 // taken to mean that the connection is closed, since a TLS server sends an alert before it closes. The caller holds the
 // pipe's mu.
 func (l *link) hasEnded() bool {
-	state := dial.Peek(l.Socket)
+	state := l.Socket.Peek()
 	return state == dial.HasEnded || state == dial.HasData && l.reading.role != loopReads
 }

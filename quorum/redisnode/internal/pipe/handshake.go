@@ -13,10 +13,6 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/wire"
 )
 
-// maxHandshakeRetries limits how often a request for a lock is resent on a new connection after the server has restarted or
-// lost its data.
-const maxHandshakeRetries = 2
-
 // connectOnce connects the new link l to one server.
 func (p *Pipe) connectOnce(ctx context.Context, l *link, progress *dial.Progress) error {
 	var state *quorum.GuardState

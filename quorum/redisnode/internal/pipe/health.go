@@ -11,10 +11,6 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/wire"
 )
 
-// symptomLifetime is how long a failure counts if only another lock operation can show that it is over. Without a limit, an
-// application that has become idle would report the failure forever.
-const symptomLifetime = 30 * time.Second
-
 // health holds the observations from which [Pipe.Health] is computed. No request depends on them. The pipe's mu guards it.
 type health struct {
 	// connectErr is the error of the latest attempt to connect, and termErr that of the latest term check on a connection. A new

@@ -12,9 +12,6 @@ import (
 // first requests after an idle period therefore do not rely on the connection. If their reply is late, a second connection is opened
 // while they still have most of their time. If that one opens first, or the old one breaks, they are sent again.
 
-// idleAfter is how long a connection must have carried no lock operation before it is in doubt.
-const idleAfter = time.Second
-
 // doubtIfIdle is called when a request is queued that may be the first after an idle period. The caller holds mu.
 func (p *Pipe) doubtIfIdle(deadline, now time.Time) {
 	l := p.link

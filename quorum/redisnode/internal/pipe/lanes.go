@@ -23,22 +23,6 @@ import (
 // server has lost its data or its role, the main connection is replaced as if it had received that reply. The node never
 // depends on a lane: requests wait in the node's one outbox, and are resent only on the main connection.
 
-const (
-	// maxLanes limits the lanes of a node.
-	maxLanes = 5
-	// minLaneDelay is the confirmation time from which lanes are opened. Below it, larger batches save more time than lanes do.
-	minLaneDelay = 500 * time.Microsecond
-	// A lane is opened once laneDemand batches have had to wait for a connection within laneDemandWindow. Occasional
-	// overlaps are not worth a connection.
-	laneDemand       = 8
-	laneDemandWindow = time.Second
-	// laneIdleTime is how long an unused lane stays open. It is short, because the periodic term check uses only the main
-	// connection, so nothing would notice if a router dropped an idle lane.
-	laneIdleTime = 5 * time.Second
-	// laneBackoff is how long the node does without lanes after one has failed.
-	laneBackoff = 5 * time.Second
-)
-
 var errOtherProcess = errors.New("the connection leads to another server process than the main connection")
 
 // A laneSet holds the lanes of a main connection. The pipe's mu guards it.

@@ -99,7 +99,7 @@ func (p *Pipe) anyInFlight(f func(*request) bool) bool {
 
 // runsAlone reports whether r is sent only on the main connection, and only while no lane is in use. Ask keeps the order of its
 // operations across keys, and a call of guard.lua concerns all keys.
-func (r *request) runsAlone() bool { return !r.pooled || r.op.Kind.ConcernsGuard() }
+func (r *request) runsAlone() bool { return r.ordered || r.op.Kind.ConcernsGuard() }
 
 // nextOnLane is the part of [Pipe.next] for the idle lane l. Lanes share the writer goroutine of the main connection. The caller
 // holds mu.

@@ -25,15 +25,17 @@ func pipeWithLanes(t *testing.T, now time.Time) *Pipe {
 
 func sendOn(keys ...string) (requests []*request) {
 	for _, key := range keys {
-		requests = append(requests, &request{op: quorum.Op{Kind: quorum.Acquire, Key: key}, pooled: true})
+		requests = append(requests, &request{op: quorum.Op{Kind: quorum.Acquire, Key: key}})
 	}
 	return requests
 }
 
 func TestChooseConnection_KeepsOrderOfEachKey(t *testing.T) {
 	const wait, main, firstLane, secondLane = -1, 0, 1, 2
-	asked := func(key string) []*request { return []*request{{op: quorum.Op{Kind: quorum.Release, Key: key}}} }
-	hello := func() []*request { return []*request{{op: quorum.Op{Kind: quorum.Hello}, pooled: true}} }
+	asked := func(key string) []*request {
+		return []*request{{op: quorum.Op{Kind: quorum.Release, Key: key}, ordered: true}}
+	}
+	hello := func() []*request { return []*request{{op: quorum.Op{Kind: quorum.Hello}}} }
 	timedOut := func(key string) []*request { return []*request{sendOn(key)[0].fail(nil)} }
 	distinct := func(count int) (requests []*request) {
 		for i := range count {

@@ -135,7 +135,7 @@ func (l *link) hasUnreadData(now time.Time) bool {
 		return false
 	}
 	if now.Sub(l.peekedAt) > quietBeforeCheck {
-		l.peekedAt, l.peeked = now, dial.Peek(l.Socket)
+		l.peekedAt, l.peeked = now, l.Socket.Peek()
 	}
 	return l.peeked != dial.HasNothing
 }

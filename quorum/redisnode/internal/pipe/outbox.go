@@ -10,46 +10,6 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/wire"
 )
 
-const (
-	// maxBatch limits the operations of a batch on a single server, where each batch is one script call.
-	maxBatch = wire.MaxCall
-	// maxGroupBatch limits the operations of a batch on a replicated group, where several script calls share one confirmation.
-	maxGroupBatch = 2048
-	// lightLoad is the largest number of pending requests (queued or in flight) that counts as light load on a nearby server.
-	// Under light load a request is sent at once, without waiting for earlier replies: so few requests gain little from
-	// batching.
-	lightLoad = 4
-	// lightStep and maxLightLoad adapt that limit to the network. Requests to a distant server are pending because they are
-	// in transit, not because a processor is busy, and waiting for a reply would delay them by much of a round trip. So the
-	// limit is one request for each lightStep of the round-trip time, between lightLoad and maxLightLoad.
-	lightStep    = 25 * time.Microsecond
-	maxLightLoad = 24
-	// pacedBatches is the largest number of batches per round trip that a distant server gets under heavy load.
-	pacedBatches = 16
-	// shareStep is the round-trip time for each batch that may be in flight under heavy load; see hasShare.
-	shareStep = 100 * time.Microsecond
-	// maxFlight bounds the batches in flight. It leaves room for paced batches behind the single requests of light load.
-	maxFlight = maxLightLoad + pacedBatches
-	// maxInFlight is the number of requests in flight at which no further batch is sent. Urgent requests can overtake others
-	// only while those wait in the outbox.
-	maxInFlight = pacedBatches * maxBatch
-	// maxUnreadBytes limits the keys and values that a goroutine which must not block may leave in the socket of an only node. It
-	// is the smallest send buffer that TCP has by default on Linux.
-	maxUnreadBytes = 16 << 10
-	// maxPooled limits the pool of unused requests.
-	maxPooled = 8 * maxBatch
-	// crowdedFor is the number of batches for which the load still counts as heavy after it has been heavy once. Without
-	// this delay, a brief lull among many callers would split their requests into small batches.
-	crowdedFor = 32
-	// maxWaiting limits the requests that wait to be sent. It amounts to about ten milliseconds of work for a busy server.
-	maxWaiting = 8192
-	// backlog is the number of waiting requests above which urgent requests are moved to the front of the queue.
-	backlog = 4 * maxBatch
-	// minPace is the minimum interval between batches while an earlier batch is unanswered. A nearby server replies sooner
-	// than that, and each reply triggers the next batch.
-	minPace = 500 * time.Microsecond
-)
-
 // A batch holds requests that are written together, in order, as script calls of at most maxBatch operations. It has one
 // confirmation, one outcome and one list of requests to resend. An empty batch only asks for the server's time.
 type batch struct {
@@ -150,7 +110,7 @@ func (o *outbox) request() *request {
 // from Ask are skipped, because Ask still refers to them. So are resent requests, which the old connection's writer may still read.
 func (o *outbox) recycle(answered []*request) {
 	for _, r := range answered {
-		if r.pooled && !r.mayHaveRun && len(o.free) < maxPooled {
+		if !r.ordered && !r.mayHaveRun && len(o.free) < maxPooled {
 			*r = request{}
 			o.free = append(o.free, r)
 		}
@@ -358,7 +318,7 @@ func (o *outbox) next() *batch {
 // moved, because Ask promises to keep the order.
 func (o *outbox) putReleasesFirst(list []*request) {
 	for _, r := range list {
-		if !r.pooled {
+		if r.ordered {
 			return
 		}
 	}

@@ -225,7 +225,7 @@ func TestOutbox_PutsReleasesFirstInBatch(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			o := &outbox{}
 			for _, op := range tc.ops {
-				o.push(&request{op: op, deadline: start.Add(time.Second), pooled: !tc.ask})
+				o.push(&request{op: op, deadline: start.Add(time.Second), ordered: tc.ask})
 			}
 			b := o.take(start, pace)
 			want(t, "batch", keysOf(b.requests), tc.want)

@@ -2,9 +2,9 @@
 // states what it guarantees.
 //
 // A request enters in submit.go, and waits in the outbox (outbox.go). send.go writes it as part of a batch. receive.go matches each
-// reply to the oldest batch in flight on its connection, and delivers the answers; fetch.go and await.go decide which goroutine
-// reads, and how it waits. timeout.go and drop.go fail the requests that get no reply. connect.go, handshake.go, replace.go and
-// reconnect.go keep a connection open.
+// reply to the oldest batch in flight on its connection, and delivers the answers; fetch.go decides which goroutine reads.
+// timeout.go and drop.go fail the requests that get no reply, unless idle.go sends them again. connect.go, handshake.go, replace.go
+// and reconnect.go keep a connection open. tuning.go has all limits and intervals.
 //
 // On a replicated group, confirm.go follows each batch with its confirmation, and term.go checks the term between batches.
 // lanes.go and lanes_order.go add connections, so that requests do not wait for each other's confirmation.

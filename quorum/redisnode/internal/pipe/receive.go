@@ -12,14 +12,11 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/wire"
 )
 
-// manyAnswers is the number of answers in a reply from which their callers are awaited even in a process that is short of CPU
-// time, where that can cost a time slice. So many callers may be what keeps the process busy, and smaller batches would make that worse.
-const manyAnswers = 16
-
 // readLoop is the reader goroutine of a connection. It reads all replies until the connection closes, except the replies that
-// callers of Fetch read themselves.
+// callers of Fetch read themselves. It writes batches only to a socket of the kernel: on a connection without a buffer, the server
+// may read nothing until its next reply has been read.
 func (p *Pipe) readLoop(l *link) {
-	for p.readReply(l, true) && p.awaitReaderRole(l) {
+	for p.readReply(l, l.Socket.Direct) && p.awaitReaderRole(l) {
 	}
 }
 
@@ -81,7 +78,7 @@ func (p *Pipe) answered(l *link, r *wire.Reply, settled []*request) []*request {
 	b := box.answered()
 	defer p.noteLaneReply(l, b)
 	p.box.distance = min(p.box.distance, received.Sub(b.sent))
-	if l.Buffered { // only the network poller makes replies late in a busy process, and only a real socket uses it
+	if l.Socket.Direct { // only the network poller makes replies late in a busy process, and only a real socket uses it
 		p.starvation.Observe(l.heard.Sub(b.at) - p.box.distance)
 	}
 	p.health.noteReply(b, r, l.heard)

@@ -18,17 +18,6 @@ import (
 //
 // The same check keeps the node's health current, so it also runs without the restart guard.
 
-const (
-	// The longest backoff between two reconnections is half of MaxTTL, so that a restart is noticed within one quarantine, but
-	// it stays between these bounds. A server or proxy that keeps closing connections gets one per longest backoff.
-	minReconnectLimit = 100 * time.Millisecond
-	maxReconnectLimit = 10 * time.Second
-	// maxIdleCheckInterval is the longest time between two checks of the connection.
-	maxIdleCheckInterval = time.Second
-	// trialLoginInterval is how often a node that has had no request yet tries to log in, and how long it waits before the first try.
-	trialLoginInterval = 5 * time.Second
-)
-
 // A reconnector holds the state of the periodic check of a node's connection. The pipe's mu guards it.
 type reconnector struct {
 	// quarantined is the function from WatchQuarantine, or nil.

@@ -16,13 +16,6 @@ import (
 // so that a slow dial delays no lease renewal. Then, to keep the order of operations, sending stops until all batches in
 // flight are answered. After that the successor takes over.
 
-const (
-	// The backoff between two replacements doubles from minReplaceBackoff to maxReplaceBackoff. A server that stays a
-	// replica therefore gets one new connection every two seconds, and only while there are requests.
-	minReplaceBackoff = 100 * time.Millisecond
-	maxReplaceBackoff = 2 * time.Second
-)
-
 // replacement is the state of the replacement of the main connection. The pipe's mu guards it.
 type replacement struct {
 	// successor is an open connection that takes over as soon as the main connection is idle, or nil.

@@ -22,6 +22,8 @@ type request struct {
 	// urgent is true for operations on a lock that is already held. Such requests are sent first when many requests are
 	// queued.
 	urgent bool
+	// ordered is true for the requests of Ask, which promises to execute its operations in order, whatever their keys.
+	ordered bool
 
 	// queued is true once the outbox has accepted the request.
 	queued bool
@@ -45,8 +47,6 @@ type request struct {
 	slack time.Duration
 	// answer is valid once settled is true.
 	answer quorum.Answer
-	// pooled is true for requests from Send and Fetch. Only the node refers to them, so they can be reused.
-	pooled bool
 }
 
 // fail settles the request with a failure, which the caller delivers with deliverAnswers.

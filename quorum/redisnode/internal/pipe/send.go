@@ -8,19 +8,6 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/internal/needs"
 )
 
-// quietBeforeCheck is how long a connection must have been without a reply before the node checks, with a system call,
-// whether the server has closed it.
-const quietBeforeCheck = time.Millisecond
-
-const (
-	// joinRequests gives up on returning callers after maxIdleYields yields in a row, or maxIdleTime, without a new request.
-	maxIdleYields = 8
-	maxIdleTime   = 25 * time.Microsecond
-	// maxJoinTime limits joinRequests as a whole. Under steady load, new requests keep arriving long after the goroutine's own
-	// request has been sent.
-	maxJoinTime = time.Millisecond
-)
-
 // next returns the batch to write now and its connection, or nil. If requests have to wait, next sets the timer, opens a
 // connection or signals the writer goroutine. The caller holds mu, and passes the batch to send after unlocking mu.
 //
@@ -59,7 +46,7 @@ func (p *Pipe) next(now time.Time, mayBlock bool) (*link, *batch) {
 // writeMayBlock reports whether the socket's buffers may lack room for the next batch. inFlight holds the batches in flight on l.
 // The caller holds mu.
 func (p *Pipe) writeMayBlock(l *link, inFlight *outbox) bool {
-	return !l.Buffered || p.box.nextIsLarge() || !inFlight.hasRoom()
+	return !l.Socket.Direct || p.box.nextIsLarge() || !inFlight.hasRoom()
 }
 
 // currentLink returns the main connection. If there is no usable one, it starts to open one and returns nil. It also returns

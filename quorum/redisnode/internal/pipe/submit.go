@@ -29,7 +29,7 @@ func (p *Pipe) Ask(ctx context.Context, batch []quorum.Op) []quorum.Answer {
 	requests := make([]*request, len(batch))
 	all.Add(len(batch))
 	for i, op := range batch {
-		requests[i] = &request{op: op, deadline: deadline, to: &answerSlot{&answers[i], &all}}
+		requests[i] = &request{op: op, deadline: deadline, to: &answerSlot{&answers[i], &all}, ordered: true}
 	}
 	stop := context.AfterFunc(ctx, func() { p.giveUp(requests, ctx.Err()) })
 	defer stop()
@@ -59,7 +59,7 @@ func (p *Pipe) Send(op quorum.Op, deadline time.Time, to quorum.Receiver) {
 // submitOne submits one operation in a pooled request. The caller holds mu, which submitOne unlocks.
 func (p *Pipe) submitOne(op quorum.Op, deadline time.Time, to quorum.Receiver) {
 	r := p.box.request()
-	r.op, r.deadline, r.to, r.urgent, r.pooled = op, deadline, to, isUrgent(op.Kind), true
+	r.op, r.deadline, r.to, r.urgent = op, deadline, to, isUrgent(op.Kind)
 	p.submit(r)
 }
 

@@ -16,13 +16,6 @@ import (
 
 // This file checks the term of a replicated group outside of confirmations: on each new connection, and while the node is idle.
 
-const (
-	// termCheckInterval is how often an idle node checks for a new term, which begins with a failover, for example.
-	termCheckInterval = time.Second
-	// refusalCheckInterval is how often a node checks the term while it refuses requests because of the last check.
-	refusalCheckInterval = 100 * time.Millisecond
-)
-
 // handshake calls term.lua on cn, the new connection of l, before the restart guard's handshake. That starts the quarantine if a
 // term has begun, and gives l the check with which its first batch is compared.
 func (g *group) handshake(ctx context.Context, p *Pipe, l *link, cn *redis.Conn) error {

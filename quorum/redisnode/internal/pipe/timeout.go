@@ -11,22 +11,6 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/dial"
 )
 
-const (
-	// maxSilence is how long a reply may be pending before the connection is closed. It is much longer than callers wait, so
-	// that one late reply does not cause the connection to be closed.
-	maxSilence = 3 * time.Second
-	// suspectAfter is how long a reply may be pending before a second connection is tried. If the second connection opens,
-	// the server is alive and the first connection is considered dead.
-	suspectAfter = 500 * time.Millisecond
-	// recently is the maximum age of the latest reply for the server to count as responsive.
-	recently = 100 * time.Millisecond
-	// slowReplicas is how long WAIT may take before the error of a timeout mentions it.
-	slowReplicas = 20 * time.Millisecond
-	// readGrace extends the deadline of requests in flight while this process is too busy to read replies that have
-	// arrived.
-	readGrace = time.Second
-)
-
 var errSilent = errors.New("the server has been silent for too long")
 
 // onTimer fails overdue requests, sends a batch that is due, and checks for a silent connection.
@@ -109,7 +93,7 @@ func (p *Pipe) Behind() bool {
 // is overloaded or short of CPU time, and the delay is not the server's fault. The caller holds mu.
 func (p *Pipe) isLagging(now time.Time) bool {
 	for l, box := range p.connections {
-		if !box.idle() && now.Sub(l.heard) >= recently && dial.Peek(l.Socket) == dial.HasData {
+		if !box.idle() && now.Sub(l.heard) >= recently && l.Socket.Peek() == dial.HasData {
 			return true
 		}
 	}
@@ -143,7 +127,7 @@ func (p *Pipe) silenceOf(l *link, b *batch, now time.Time) time.Duration {
 		since = since.Add(b.plan.Timeout)
 	}
 	silence := now.Sub(since)
-	if silence >= l.patience() && !p.writing && dial.Peek(l.Socket) == dial.HasData {
+	if silence >= l.patience() && !p.writing && l.Socket.Peek() == dial.HasData {
 		return 0
 	}
 	return silence

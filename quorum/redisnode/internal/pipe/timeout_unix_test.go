@@ -26,7 +26,7 @@ func TestSilence_ServerIsNotUnresponsiveWhileItsReplyWaitsInSocket(t *testing.T)
 		t.Run(name, func(t *testing.T) {
 			here, there := loopback(t)
 			now := time.Now()
-			node := &Pipe{link: &link{Conn: conn.Conn{Socket: here}}, writing: tc.writing}
+			node := &Pipe{link: &link{Conn: conn.Conn{Socket: *dial.NewSocket(here)}}, writing: tc.writing}
 			node.box.send(&batch{}, now.Add(-maxSilence))
 			if tc.unread {
 				if _, err := there.Write([]byte("+")); err != nil {
@@ -51,7 +51,7 @@ func TestTimeout_IsExtendedOnlyWhileRepliesAreUnread(t *testing.T) {
 	now := time.Now()
 	late := &request{deadline: now}
 	// closed keeps the node from starting timers
-	node := &Pipe{link: &link{Conn: conn.Conn{Socket: here}}, dueAt: now, closed: true}
+	node := &Pipe{link: &link{Conn: conn.Conn{Socket: *dial.NewSocket(here)}}, dueAt: now, closed: true}
 	node.box.send(&batch{requests: []*request{late}}, now)
 	if _, err := there.Write([]byte("+")); err != nil {
 		t.Fatal(err)
@@ -76,7 +76,7 @@ func awaitData(t *testing.T, c net.Conn) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := raw.Read(func(uintptr) (done bool) { return dial.Peek(c) != dial.HasNothing }); err != nil {
+	if err := raw.Read(func(uintptr) (done bool) { return dial.NewSocket(c).Peek() != dial.HasNothing }); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -95,10 +95,6 @@ func (p *Pipe) deploymentWarning(s *quorum.GuardState) string {
 	return ""
 }
 
-// hiddenReplicasDelay is how long replicas must share an address before the node warns. It is well above MAX_LAG of term.lua,
-// for which the half-open old link of a reconnected replica looks like a second replica.
-const hiddenReplicasDelay = 10 * time.Second
-
 // checkHiddenReplicas warns if the term checks on l keep showing more replicas than are declared, some of which share an
 // address. term.lua counts those as one, so the group goes on granting locks. The caller holds mu.
 func (p *Pipe) checkHiddenReplicas(l *link, declared int) {

@@ -271,7 +271,6 @@ func (c *subscriberConn) send(now time.Time, name string, args ...string) error 
 	if c.pendingSince.IsZero() {
 		c.pendingSince = now
 	}
-	_ = c.link.Socket.SetWriteDeadline(now.Add(replyTimeout))
-	_, err := c.link.Socket.Write(c.out.Command(name, args))
+	_, err := c.link.Socket.WriteBy(now.Add(replyTimeout), c.out.Command(name, args))
 	return err
 }
