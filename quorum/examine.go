@@ -263,7 +263,7 @@ func (e *Engine) TryLocks(ctx context.Context, timeout time.Duration, selected f
 	answers, err := e.gather(ctx, func(deliver func(int, Answer)) {
 		for i, p := range e.peers {
 			if selected(i) {
-				e.spawn(func() { deliver(i, p.probe(ctx, timeout)) })
+				e.spawn(func() { deliver(i, p.tryProbeKey(ctx, timeout)) })
 			} else {
 				deliver(i, Answer{Verdict: Free})
 			}
@@ -286,8 +286,8 @@ func (e *Engine) TryLocks(ctx context.Context, timeout time.Duration, selected f
 	return failures, nil
 }
 
-// probe returns the answer that stands for a whole trial on ProbeKey. Its error says whether the node renews locks nevertheless.
-func (p *peer) probe(ctx context.Context, timeout time.Duration) Answer {
+// tryProbeKey returns the answer that stands for a whole trial on ProbeKey. Its error says whether the node renews locks nevertheless.
+func (p *peer) tryProbeKey(ctx context.Context, timeout time.Duration) Answer {
 	began := p.engine.clock.Now()
 	t := p.try(ProbeKey, 0, time.Millisecond, timeout)
 	err := cmp.Or(t.acquired.Err, t.renewErr, t.releaseErr)

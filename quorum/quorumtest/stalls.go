@@ -14,17 +14,17 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/redisserver"
 )
 
-// probeInterval is the pause between two probes of a [StallWatch].
-const probeInterval = 10 * time.Millisecond
+// sampleInterval is the pause between two samples of a [StallWatch].
+const sampleInterval = 10 * time.Millisecond
 
 // A StallWatch measures stalls of the machine, so that a test in real time can tell a busy machine from a slow product.
-// It sleeps and then writes to an idle Redis server, again and again. A stall is the time by which such a probe is late.
+// It sleeps and then writes to an idle Redis server, again and again. A stall is the time by which such a sample is late.
 // It is safe for concurrent use.
 type StallWatch struct {
 	server *redisserver.Server
 
 	mu sync.Mutex
-	// due is when the current probe would end on a machine that took no time.
+	// due is when the current sample would end on a machine that took no time.
 	due time.Time
 	// longest holds the longest stall during each trial that is running.
 	longest map[*Trial]time.Duration
@@ -39,24 +39,24 @@ func WatchStalls(t testing.TB, opts ...redisserver.Option) *StallWatch {
 	if err := client.Ping(t.Context()).Err(); err != nil { // connecting is no stall
 		t.Fatal(err)
 	}
-	w.due = time.Now().Add(probeInterval)
-	var probes sync.WaitGroup
-	probes.Go(func() { w.probe(t.Context(), client) })
+	w.due = time.Now().Add(sampleInterval)
+	var samples sync.WaitGroup
+	samples.Go(func() { w.takeSamples(t.Context(), client) })
 	t.Cleanup(func() {
-		_ = client.Close() // interrupts the current probe
-		probes.Wait()
+		_ = client.Close() // interrupts the current sample
+		samples.Wait()
 	})
 	return w
 }
 
-func (w *StallWatch) probe(ctx context.Context, client *redis.Client) {
-	for clock.Sleep(ctx, probeInterval) == nil {
-		_ = client.Incr(ctx, "probes").Err() // a timeout shows as a stall
+func (w *StallWatch) takeSamples(ctx context.Context, client *redis.Client) {
+	for clock.Sleep(ctx, sampleInterval) == nil {
+		_ = client.Incr(ctx, "samples").Err() // a timeout shows as a stall
 		w.mu.Lock()
 		for trial, longest := range w.longest {
 			w.longest[trial] = max(longest, time.Since(w.due))
 		}
-		w.due = time.Now().Add(probeInterval)
+		w.due = time.Now().Add(sampleInterval)
 		w.mu.Unlock()
 	}
 }

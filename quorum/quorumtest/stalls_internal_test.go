@@ -54,7 +54,7 @@ func TestStallWatch_RepeatsTrialOnlyIfStallExplainsFailure(t *testing.T) {
 	}
 }
 
-// stallServer pauses the watch's server until the current probe is late by d.
+// stallServer pauses the watch's server until the current sample is late by d.
 func stallServer(t *testing.T, w *StallWatch, d time.Duration) {
 	if err := w.server.Pause(); err != nil {
 		t.Fatal(err)

@@ -11,7 +11,7 @@ import (
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/conn"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/explain"
-	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/locate"
+	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/upstream"
 )
 
 // newClusterNode returns a node with the options of the application's Cluster client.
@@ -25,7 +25,7 @@ func newClusterNode(client *redis.ClusterClient, g *Group, clk clock.Clock) (*No
 		return nil, errors.New("redisnode: the Cluster client has no address: set Addrs in its options")
 	}
 	opts := conn.WithOptions(&redis.Options{Addr: o.Addrs[0]}, o)
-	locate.ConnectLikeClusterClient(opts, o.NewClient)
+	upstream.ConnectLikeClusterClient(opts, o.NewClient)
 	return (&Endpoint{Options: opts, Group: g, locator: clusterLocator{o}}).NewNode(clk)
 }
 
@@ -55,10 +55,10 @@ func (clusterLocator) name(e *Endpoint) string {
 	return "{" + e.declared().Tag + "}@" + nodeName(e.Options)
 }
 
-func (l clusterLocator) newSource(e *Endpoint) *locate.Source {
-	return locate.OnCluster(l.parsed.Addrs, e.Group.Tag, e.Options)
+func (l clusterLocator) newSource(e *Endpoint) *upstream.Source {
+	return upstream.OnCluster(l.parsed.Addrs, e.Group.Tag, e.Options)
 }
 
 func (l clusterLocator) newClient(opts *redis.Options) redis.UniversalClient {
-	return locate.NewClusterClient(l.parsed, opts)
+	return upstream.NewClusterClient(l.parsed, opts)
 }

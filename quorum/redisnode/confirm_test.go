@@ -14,7 +14,7 @@ import (
 )
 
 // timeStandsStill is Lua code that gives term.lua a constant time and a replication lag of 0. However slowly the test runs,
-// the script then never sees a probe time out, and never considers a replica unresponsive.
+// the script then never sees a canary time out, and never considers a replica unresponsive.
 const timeStandsStill = `local function frozen(command, ...)
   if command == 'TIME' then return {'1', '0'} end
   local reply = redis.call(command, ...)
@@ -96,7 +96,7 @@ func (c *groupClient) reconnect(replica *topology.Member) {
 }
 
 // When a replica reconnects, term.lua must find out whether a majority of the group stayed attached to the primary. It makes
-// a write, called a probe, that a replica which stayed attached has to acknowledge. Until that acknowledgement arrives, the
+// a write, called a canary, that a replica which stayed attached has to acknowledge. Until that acknowledgement arrives, the
 // group renews existing locks, but grants no new ones.
 func TestProveGroup_RenewsButGrantsNoLocksAfterReplicaReconnectsUntilOtherReplicaAcks(t *testing.T) {
 	redisnode.PrependToTermScript(t, timeStandsStill)
@@ -111,20 +111,20 @@ func TestProveGroup_RenewsButGrantsNoLocksAfterReplicaReconnectsUntilOtherReplic
 		c.awaitError(op, "TERM")
 	}
 	if state := c.awaitVerdict(quorum.Op{Kind: quorum.Hello}, quorum.Mine).Guard; state.Refusal == nil || !state.Term.Avoidable {
-		t.Errorf("Hello returned %+v, want a refusal because of a probe", state)
+		t.Errorf("Hello returned %+v, want a refusal because of a canary", state)
 	}
 
 	c.replicas[0].ResumeReplication()
 	c.awaitVerdict(lockOp(quorum.Acquire, "granted"), quorum.Mine)
 }
 
-// A replica has reconnected, and the primary is waiting for the other replica to acknowledge a probe (a test write). The
-// primary executes an acquire during that wait. The probe then times out, which starts a quarantine before the replicas have
+// A replica has reconnected, and the primary is waiting for the other replica to acknowledge a canary (a test write). The
+// primary executes an acquire during that wait. The canary then times out, which starts a quarantine before the replicas have
 // confirmed the acquire. The acquire must be reported as Quarantined.
 func TestProveGroup_QuarantinesAcquireIfNoReplicaAcksInTimeAfterReconnection(t *testing.T) {
 	redisnode.PrependToTermScript(t, timeStandsStill+`if redis.call('EXISTS', 'refused') == 1 then
-  local probe = redis.call('HGET', KEYS[1], 'probe')
-  if probe then redis.call('HSET', KEYS[1], 'probe', (string.gsub(probe, '%d+$', '99000000'))) end -- times out
+  local canary = redis.call('HGET', KEYS[1], 'probe')
+  if canary then redis.call('HSET', KEYS[1], 'probe', (string.gsub(canary, '%d+$', '99000000'))) end -- times out
 end
 `)
 	c := newGroupClient(t, 2)
@@ -141,10 +141,10 @@ func TestProveGroup_RenewsLocksWhenPrimaryIsOutOfMemory(t *testing.T) {
 	c.awaitVerdict(lockOp(quorum.Extend, "held"), quorum.Mine)
 
 	c.reconnect(c.replicas[0])
-	// The handshake of this new node runs term.lua, which has to write either the probe or the new replication counters.
+	// The handshake of this new node runs term.lua, which has to write either the canary or the new replication counters.
 	c.node = openURL(t, c.url)
 	c.awaitVerdict(lockOp(quorum.Extend, "held"), quorum.Mine)
-	testkit.Eventually(t, "the probe is verified", func() bool {
+	testkit.Eventually(t, "the canary is verified", func() bool {
 		state := c.ask(quorum.Op{Kind: quorum.Hello, Confirmed: true}).Guard
 		return state != nil && state.Open && state.Refusal == nil
 	})

@@ -10,7 +10,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/explain"
-	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/locate"
+	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/upstream"
 )
 
 // A scheme is one kind of URL.
@@ -40,7 +40,7 @@ type locator interface {
 	// name returns the name of e's node, unless the application has chosen one.
 	name(e *Endpoint) string
 	// newSource returns the source of the server for a node of e, which is valid. It does no I/O.
-	newSource(e *Endpoint) *locate.Source
+	newSource(e *Endpoint) *upstream.Source
 	// newClient returns an ordinary go-redis client with the settings in opts.
 	newClient(opts *redis.Options) redis.UniversalClient
 	// address says where such a client connects, without credentials.
@@ -114,11 +114,11 @@ func (directLocator) topology() explain.Topology { return explain.Single }
 
 func (directLocator) name(e *Endpoint) string { return nodeName(e.Options) }
 
-func (directLocator) newSource(e *Endpoint) *locate.Source {
+func (directLocator) newSource(e *Endpoint) *upstream.Source {
 	if e.Group != nil && IsSentinel(e.Options) {
-		return locate.BehindSentinelClient(e.Options)
+		return upstream.BehindSentinelClient(e.Options)
 	}
-	return locate.Fixed(e.Options)
+	return upstream.Fixed(e.Options)
 }
 
 func (directLocator) newClient(opts *redis.Options) redis.UniversalClient {

@@ -11,7 +11,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/conn"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/explain"
-	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/locate"
+	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/upstream"
 )
 
 // IsSentinel reports whether opts are the options of a client from [redis.NewFailoverClient].
@@ -67,10 +67,10 @@ func (l sentinelLocator) name(e *Endpoint) string {
 	return l.parsed.MasterName + "@" + nodeName(e.Options)
 }
 
-func (l sentinelLocator) newSource(e *Endpoint) *locate.Source {
-	return locate.UnderSentinel(l.parsed, e.Options)
+func (l sentinelLocator) newSource(e *Endpoint) *upstream.Source {
+	return upstream.UnderSentinel(l.parsed, e.Options)
 }
 
 func (l sentinelLocator) newClient(opts *redis.Options) redis.UniversalClient {
-	return locate.NewSentinelClient(l.parsed, opts)
+	return upstream.NewSentinelClient(l.parsed, opts)
 }

@@ -16,7 +16,7 @@ import (
 
 // These tests run term.lua on a real server, but with fake INFO and TIME replies. replication_facts_test.go checks that
 // real servers report what these tests supply. A term is a period in which one primary has kept a majority of its group; a
-// new term starts a quarantine. A probe is a write that replicas acknowledge to prove that they stayed attached.
+// new term starts a quarantine. A canary is a write that replicas acknowledge to prove that they stayed attached.
 
 const (
 	metaKey = "redlock:meta"
@@ -28,18 +28,18 @@ const (
 end
 local redis = {call = supply, pcall = supply}
 `
-	// probeOffset is the primary's replication offset in all these tests.
-	probeOffset = 1000
+	// canaryOffset is the primary's replication offset in all these tests.
+	canaryOffset = 1000
 )
 
 // The following functions build a replica's line in INFO replication. The port identifies the replica.
 func inState(port int, state string, offset, lag int) string {
 	return fmt.Sprintf("ip=10.0.0.1,port=%d,state=%s,offset=%d,lag=%d", port, state, offset, lag)
 }
-func upToDate(port int) string     { return inState(port, "online", probeOffset, 0) }
-func pastProbe(port int) string    { return inState(port, "online", probeOffset+1, 0) }
+func upToDate(port int) string     { return inState(port, "online", canaryOffset, 0) }
+func pastCanary(port int) string   { return inState(port, "online", canaryOffset+1, 0) }
 func loading(port int) string      { return inState(port, "online", 0, 0) }
-func silent(port int) string       { return inState(port, "online", probeOffset, 4) }
+func silent(port int) string       { return inState(port, "online", canaryOffset, 4) }
 func awaitsBgsave(port int) string { return inState(port, "wait_bgsave", 0, 0) }
 
 // A scriptedPrimary calls term.lua with the INFO that a test describes.
@@ -69,7 +69,7 @@ func newScriptedPrimary(t *testing.T, client *redis.Client, replicas int, versio
 	testkit.Must(t, client.Del(t.Context(), metaKey).Err())
 	p := &scriptedPrimary{t: t, client: client, declared: replicas, now: time.Hour, fields: map[string]any{
 		"redis_version": version, "run_id": "run1", "uptime_in_seconds": 100, "role": "master", "master_replid": "id1",
-		"master_replid2": 0, "master_repl_offset": probeOffset, "sync_full": 10, "sync_partial_ok": 10, "evicted_keys": 5,
+		"master_replid2": 0, "master_repl_offset": canaryOffset, "sync_full": 10, "sync_partial_ok": 10, "evicted_keys": 5,
 		"total_forks": 10, "rdb_bgsave_in_progress": 0,
 	}}
 	var links []string
@@ -121,9 +121,9 @@ func (p *scriptedPrimary) stored() map[string]string {
 
 // What a call of term.lua can decide.
 const (
-	continues = "the term continues"
-	probes    = "a probe is pending"
-	begins    = "a term begins"
+	continues    = "the term continues"
+	awaitsCanary = "a canary is pending"
+	begins       = "a term begins"
 )
 
 func (p *scriptedPrimary) want(want string, links ...string) termReply {
@@ -133,7 +133,7 @@ func (p *scriptedPrimary) want(want string, links ...string) termReply {
 	case r.quarantined:
 		got = begins
 	case r.Pending != quorum.NoTermCause:
-		got = probes
+		got = awaitsCanary
 	}
 	if got != want {
 		p.t.Fatalf("with the links %q, %s; want: %s", links, got, want)
@@ -160,14 +160,14 @@ func TestTermScript_ReconnectionAvoidsQuarantineIfMajorityStayedAttached(t *test
 		links, later links
 		want         string
 	}{
-		"one of two reconnects":          {2, redis7, 0, 1, 0, links{upToDate(2), loading(1)}, links{pastProbe(2), loading(1)}, continues},
-		"one of two restarts":            {2, redis7, 1, 0, 1, links{upToDate(1), loading(2)}, links{pastProbe(1), loading(2)}, continues},
-		"a backup of a pair":             {1, redis7, 1, 0, 0, links{upToDate(1), awaitsBgsave(0)}, links{pastProbe(1), awaitsBgsave(0)}, continues},
-		"a dead replica is replaced":     {2, redis7, 1, 0, 1, links{silent(1), upToDate(2), loading(3)}, links{silent(1), pastProbe(2), loading(3)}, continues},
-		"two of three stay":              {3, redis7, 0, 1, 0, links{upToDate(1), upToDate(2), upToDate(3)}, links{pastProbe(1), pastProbe(2), upToDate(3)}, continues},
-		"one of three acknowledges":      {3, redis7, 0, 1, 0, links{upToDate(1), upToDate(2), upToDate(3)}, links{pastProbe(1), upToDate(2), pastProbe(3)}, probes},
-		"only the new link acknowledges": {2, redis7, 0, 1, 0, links{upToDate(1), upToDate(2)}, links{upToDate(1), pastProbe(2)}, probes},
-		"the old link leaves":            {2, redis7, 0, 1, 0, links{upToDate(1), upToDate(2)}, links{pastProbe(2)}, begins},
+		"one of two reconnects":          {2, redis7, 0, 1, 0, links{upToDate(2), loading(1)}, links{pastCanary(2), loading(1)}, continues},
+		"one of two restarts":            {2, redis7, 1, 0, 1, links{upToDate(1), loading(2)}, links{pastCanary(1), loading(2)}, continues},
+		"a backup of a pair":             {1, redis7, 1, 0, 0, links{upToDate(1), awaitsBgsave(0)}, links{pastCanary(1), awaitsBgsave(0)}, continues},
+		"a dead replica is replaced":     {2, redis7, 1, 0, 1, links{silent(1), upToDate(2), loading(3)}, links{silent(1), pastCanary(2), loading(3)}, continues},
+		"two of three stay":              {3, redis7, 0, 1, 0, links{upToDate(1), upToDate(2), upToDate(3)}, links{pastCanary(1), pastCanary(2), upToDate(3)}, continues},
+		"one of three acknowledges":      {3, redis7, 0, 1, 0, links{upToDate(1), upToDate(2), upToDate(3)}, links{pastCanary(1), upToDate(2), pastCanary(3)}, awaitsCanary},
+		"only the new link acknowledges": {2, redis7, 0, 1, 0, links{upToDate(1), upToDate(2)}, links{upToDate(1), pastCanary(2)}, awaitsCanary},
+		"the old link leaves":            {2, redis7, 0, 1, 0, links{upToDate(1), upToDate(2)}, links{pastCanary(2)}, begins},
 
 		"both reconnect":                        {replicas: 2, version: redis7, full: 1, partial: 1, links: links{upToDate(1), upToDate(2)}},
 		"one of three stays":                    {replicas: 3, version: redis7, partial: 2, links: links{upToDate(1), upToDate(2), upToDate(3)}},
@@ -180,8 +180,8 @@ func TestTermScript_ReconnectionAvoidsQuarantineIfMajorityStayedAttached(t *test
 		"a link has no offset":                  {replicas: 2, version: redis7, partial: 1, links: links{upToDate(1), "ip=a,port=2,state=online,lag=0"}},
 		"a link has no lag":                     {replicas: 2, version: redis7, partial: 1, links: links{upToDate(1), "ip=a,port=2,state=online,offset=1"}},
 
-		"Redis 8: a replica awaits its snapshot":          {2, redis8, 1, 0, 0, links{upToDate(1), awaitsBgsave(2)}, links{pastProbe(1), awaitsBgsave(2)}, continues},
-		"Redis 8: a replica has got its snapshot":         {2, redis8, 1, 0, 1, links{upToDate(1), loading(2)}, links{pastProbe(1), loading(2)}, continues},
+		"Redis 8: a replica awaits its snapshot":          {2, redis8, 1, 0, 0, links{upToDate(1), awaitsBgsave(2)}, links{pastCanary(1), awaitsBgsave(2)}, continues},
+		"Redis 8: a replica has got its snapshot":         {2, redis8, 1, 0, 1, links{upToDate(1), loading(2)}, links{pastCanary(1), loading(2)}, continues},
 		"Redis 8: an uncounted link after a partial sync": {replicas: 2, version: redis8, partial: 1, links: links{upToDate(1), awaitsBgsave(2)}},
 		"Redis 8: an uncounted link after a full sync":    {replicas: 2, version: redis8, full: 1, forks: 1, links: links{upToDate(1), awaitsBgsave(2)}},
 	} {
@@ -194,47 +194,47 @@ func TestTermScript_ReconnectionAvoidsQuarantineIfMajorityStayedAttached(t *test
 				p.want(begins, tc.links...)
 				return
 			}
-			p.want(probes, tc.links...)
+			p.want(awaitsCanary, tc.links...)
 			p.want(tc.want, tc.later...)
 		})
 	}
 }
 
-func TestTermScript_ReconnectionStartsQuarantineUnlessOldReplicaAcksProbeWrite(t *testing.T) {
+func TestTermScript_ReconnectionStartsQuarantineUnlessOldReplicaAcksCanaryWrite(t *testing.T) {
 	t.Parallel()
 	_, client, _ := serve(t)
 	for name, test := range map[string]func(*scriptedPrimary){
 		"times out": func(p *scriptedPrimary) {
 			p.now += 2 * time.Second
-			p.want(probes, upToDate(1), pastProbe(2))
+			p.want(awaitsCanary, upToDate(1), pastCanary(2))
 			p.now += time.Second
-			p.want(begins, upToDate(1), pastProbe(2))
+			p.want(begins, upToDate(1), pastCanary(2))
 		},
 		"is verified by a much later client": func(p *scriptedPrimary) {
 			p.now += time.Hour
-			p.want(continues, pastProbe(1), pastProbe(2))
+			p.want(continues, pastCanary(1), pastCanary(2))
 		},
 		"does not cover a later link": func(p *scriptedPrimary) {
 			p.add("sync_full", 1)
-			p.fields["master_repl_offset"] = probeOffset + 1
-			p.want(probes, pastProbe(1), pastProbe(2), awaitsBgsave(0))
-			p.want(probes, pastProbe(1), pastProbe(2), awaitsBgsave(0))
+			p.fields["master_repl_offset"] = canaryOffset + 1
+			p.want(awaitsCanary, pastCanary(1), pastCanary(2), awaitsBgsave(0))
+			p.want(awaitsCanary, pastCanary(1), pastCanary(2), awaitsBgsave(0))
 		},
 		"does not cover an eviction": func(p *scriptedPrimary) {
 			p.add("evicted_keys", 1)
-			p.want(begins, pastProbe(1), pastProbe(2))
+			p.want(begins, pastCanary(1), pastCanary(2))
 		},
 		"makes the new link old": func(p *scriptedPrimary) {
-			p.want(continues, pastProbe(1), upToDate(2))
+			p.want(continues, pastCanary(1), upToDate(2))
 			p.add("sync_partial_ok", 1)
-			p.want(probes, upToDate(2), upToDate(1))
-			p.want(continues, pastProbe(2), upToDate(1))
+			p.want(awaitsCanary, upToDate(2), upToDate(1))
+			p.want(continues, pastCanary(2), upToDate(1))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			p := newScriptedPrimary(t, client, 2, "7.0.15")
 			p.add("sync_partial_ok", 1)
-			p.want(probes, upToDate(1), upToDate(2))
+			p.want(awaitsCanary, upToDate(1), upToDate(2))
 			test(p)
 		})
 	}
@@ -247,7 +247,7 @@ func TestTermScript_ReconnectionStartsQuarantineUnlessOldReplicaAcksProbeWrite(t
 func TestTermScript_OnRedis8IgnoresForkCountReadDuringSnapshot(t *testing.T) {
 	t.Parallel()
 	_, client, _ := serve(t)
-	for endSeen, want := range map[bool]string{false: begins, true: probes} {
+	for endSeen, want := range map[bool]string{false: begins, true: awaitsCanary} {
 		p := newScriptedPrimary(t, client, 2, "8.0.2")
 		p.add("total_forks", 1)
 		p.fields["rdb_bgsave_in_progress"] = 1
@@ -353,18 +353,18 @@ func TestTermScript_ReadOnlyObserverWritesNothingAfterReplicaReconnects(t *testi
 }
 
 // An observer is normally read-only, but it does write to a primary that was never opened. Even there, it must not accept a
-// pending probe as acknowledged. The observer may have declared fewer replicas than the group has, and would then take too
+// pending canary as acknowledged. The observer may have declared fewer replicas than the group has, and would then take too
 // few acknowledgements for a majority.
 func TestTermScript_ObserverRestartsQuarantineInsteadOfAcceptingReplicaAcks(t *testing.T) {
 	t.Parallel()
 	_, client, _ := serve(t)
 	p := newScriptedPrimary(t, client, 4, "7.0.15")
 	p.add("sync_partial_ok", 1)
-	p.want(probes, upToDate(1), upToDate(2), upToDate(3))
+	p.want(awaitsCanary, upToDate(1), upToDate(2), upToDate(3))
 	testkit.Must(t, client.HDel(t.Context(), metaKey, "open").Err())
 	born := p.stored()["born"]
 	p.observer, p.declared, p.now = true, 2, p.now+time.Second
-	if p.check(pastProbe(1), upToDate(3)); p.stored()["born"] == born {
+	if p.check(pastCanary(1), upToDate(3)); p.stored()["born"] == born {
 		t.Error("the quarantine's start is unchanged, want it restarted")
 	}
 }
@@ -374,15 +374,15 @@ func TestTermScript_ReportsCauseOfLastQuarantineUntilNextOneBegins(t *testing.T)
 	_, client, _ := serve(t)
 	p := newScriptedPrimary(t, client, 2, "7.0.15")
 	p.add("sync_partial_ok", 1)
-	p.want(probes, upToDate(1), upToDate(2))
-	p.want(continues, pastProbe(1), upToDate(2))
-	if got := p.want(continues, pastProbe(1), upToDate(2)).Cause; got != quorum.TermFirstUse {
+	p.want(awaitsCanary, upToDate(1), upToDate(2))
+	p.want(continues, pastCanary(1), upToDate(2))
+	if got := p.want(continues, pastCanary(1), upToDate(2)).Cause; got != quorum.TermFirstUse {
 		t.Errorf("after a harmless reconnection, the cause is %v", got)
 	}
 	p.add("evicted_keys", 1)
 	// Simulate a client of an older version, which begins a new term without storing its cause.
 	testkit.Must(t, client.HSet(t.Context(), metaKey, "evicted", p.fields["evicted_keys"]).Err())
-	if got := p.want(continues, pastProbe(1), upToDate(2)).Cause; got != quorum.NoTermCause {
+	if got := p.want(continues, pastCanary(1), upToDate(2)).Cause; got != quorum.NoTermCause {
 		t.Errorf("the term of an older client has the cause %v", got)
 	}
 }

@@ -5,9 +5,9 @@ package termmodel
 // guard adds the calls of the guard script on the primary at a.
 func (m *model) guard(s *state, a address) {
 	// INFO may list a replica that has left, and a replica may have data long before its first acknowledgement. So both
-	// outcomes are always possible. So is a new term in place of a probe, which is all that released clients know.
+	// outcomes are always possible. So is a new term in place of a canary, which is all that released clients know.
 	m.greet(s, a, false)
-	if m.mayProbe(s.at(a)) {
+	if m.mayWriteCanary(s.at(a)) {
 		m.reconnection(s, a)
 	}
 	if m.mayWorkAlone(s, a) {
@@ -40,7 +40,7 @@ func (m *model) greet(s *state, a address, alone bool) {
 // record stores the present values of INFO on the primary at a, which makes all its links old.
 func (m *model) record(s *state, a address, alone bool) {
 	v := s.at(a)
-	v.term.changed, v.term.probe, v.term.wasAlone = 0, probe{}, v.term.wasAlone || alone
+	v.term.changed, v.term.canary, v.term.wasAlone = 0, canary{}, v.term.wasAlone || alone
 	v.setMarker(m.marker(a, v.replID, alone))
 }
 
@@ -66,8 +66,8 @@ func (m *model) promise(s *state, c client, a address, alone bool) {
 	d := v.data()
 	r := request{server: a, offset: v.offset + 1, missing: m.acknowledgements(alone), alone: alone, changed: v.term.changed}
 	renews := m.mayRenew(s, c, d)
-	if v.term.probe.written && m.countsDuringProbe(renews) {
-		r.changed = 0 // the connection was greeted under the counters of the probe
+	if v.term.canary.written && m.countsDuringCanary(renews) {
+		r.changed = 0 // the connection was greeted under the counters of the canary
 	}
 	if !m.termContinues(s, &r) {
 		return
@@ -130,7 +130,7 @@ func (s *state) grantLease(c client) {
 // eventOf returns what the confirmation of r by v would achieve.
 func eventOf(v *server, r *request, renews bool) Event {
 	switch {
-	case renews && v.term.probe.written:
+	case renews && v.term.canary.written:
 		return RenewalDuringProbe
 	case renews && v.term.outlasts != 0:
 		return RenewalInQuarantine

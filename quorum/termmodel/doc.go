@@ -14,7 +14,7 @@
 // passes wrongly. The test of master_replid2 is needed only for a server that was running before it joined the group;
 // see [Replace]. All clients use the same quarantine, and INFO is truthful: nobody runs CONFIG RESETSTAT.
 // The model knows which links are old; the lock derives that from their order in INFO. No flaw lowers the number of old
-// links that verify a probe, because one suffices in groups of up to four servers. The tests of term.lua cover that number.
+// links that verify a canary, because one suffices in groups of up to four servers. The tests of term.lua cover that number.
 //
 // Not modelled are fencing tokens (see package tokenmodel), replicas of replicas, the migration of Cluster slots, opening
 // a server without a quarantine, clients that do not follow these rules, and quorums of several nodes.

@@ -131,8 +131,8 @@ type search struct {
 //     only if the server is still in the term in which the connection was greeted. Releases do not wait.
 //   - A term ends when master_replid, sync_full, sync_partial_ok or evicted_keys changes, or the marker is lost. Every
 //     restart and every promotion changes master_replid.
-//   - If only sync_full and sync_partial_ok have changed, the guard script may write a probe instead. The term continues if
-//     ⌈R/2⌉ old links acknowledge the probe before the counters change again. A link is old if it was attached when the
+//   - If only sync_full and sync_partial_ok have changed, the guard script may write a canary instead. The term continues if
+//     ⌈R/2⌉ old links acknowledge the canary before the counters change again. A link is old if it was attached when the
 //     counters were last stored. Until then the server confirms only what it would confirm during quarantine.
 //   - A term begins with a quarantine, which outlasts all promises that were sent before. During quarantine the server
 //     grants nothing. It renews a lease only for a client whose lease is still valid: the key proves nothing then,
@@ -151,7 +151,7 @@ type search struct {
 // another term confirmed an earlier promise, the present term began after that promise was sent, and the quarantine
 // outlasts it.
 //
-// A verified probe keeps that argument intact. The old links show that a majority followed the primary until after the new
+// A verified canary keeps that argument intact. The old links show that a majority followed the primary until after the new
 // link had attached, so no other primary confirmed anything meanwhile. From then on, the new link is as good as an old one.
 //
 // While an heir works alone, the only other server can confirm nothing, because it would need the heir as its replica.

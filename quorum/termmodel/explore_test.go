@@ -59,7 +59,7 @@ func holdIn(t *testing.T, worlds []termmodel.World) {
 				want  bool
 			}{
 				{"a renewal in quarantine", termmodel.RenewalInQuarantine, true},
-				{"a renewal during a probe", termmodel.RenewalDuringProbe, true},
+				{"a renewal during a canary", termmodel.RenewalDuringProbe, true},
 				{"a reconnection without a quarantine", termmodel.TermOutlastsReconnection, w.Replicas > 1 || w.Kinds&termmodel.Snapshot != 0},
 				{"a grant after a failover", termmodel.GrantAfterFailover, w.Faults > (w.Replicas+1)/2},
 				{"a grant by a lone heir", termmodel.GrantByLoneHeir, w.Replicas == 1},

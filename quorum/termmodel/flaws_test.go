@@ -32,11 +32,11 @@ func TestModel_FindsTwoLockHoldersIfAnyRuleIsDisabled(t *testing.T) {
 		{"beat written without a check", termmodel.UncheckedBeat, 1, 2, promote | termmodel.RestartAsPrimary},
 		{"alone not checked again", termmodel.AloneNotRechecked, 1, 3, promote | demote},
 		{"renewal without a lease", termmodel.RenewalWithoutLease, 1, 2, promote | demote},
-		{"a new link verifies the probe", termmodel.NewLinkVerifies, 1, 2, promote | demote},
+		{"a new link verifies the canary", termmodel.NewLinkVerifies, 1, 2, promote | demote},
 		{"an old link need only be listed", termmodel.ListedLinkVerifies, 1, 2, promote | demote},
-		{"a probe older than the reconnection", termmodel.StaleProbe, 1, 3, promote | demote | termmodel.Snapshot},
-		{"a probe covers an eviction", termmodel.ProbeCoversEviction, 1, 1, termmodel.Evict},
-		{"a grant during a probe", termmodel.GrantDuringProbe, 1, 2, promote | demote},
+		{"a canary older than the reconnection", termmodel.StaleProbe, 1, 3, promote | demote | termmodel.Snapshot},
+		{"a canary covers an eviction", termmodel.ProbeCoversEviction, 1, 1, termmodel.Evict},
+		{"a grant during a canary", termmodel.GrantDuringProbe, 1, 2, promote | demote},
 		{"an heir works alone again", termmodel.AloneAgain, 1, 3, promote | demote},
 	}
 	for _, tt := range tests {

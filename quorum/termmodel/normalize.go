@@ -21,7 +21,7 @@ func (m *model) normalize(s *state) {
 	for i := range servers {
 		v := &servers[i]
 		v.term.changed, v.term.outlasts = m.relevant(v), v.term.outlasts&s.valid
-		if m.mayProbe(v) {
+		if m.mayWriteCanary(v) {
 			v.term.changed = syncsChanged
 		} else if v.term.changed != 0 {
 			v.term = term{changed: replIDChanged} // the next greeting begins a term, whatever the cause

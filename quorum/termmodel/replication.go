@@ -13,7 +13,7 @@ func (m *model) replicate(s *state, a address) {
 		}
 		return
 	}
-	m.acknowledgeProbe(s, a)
+	m.acknowledgeCanary(s, a)
 	if v.offset < s.at(v.source).offset {
 		t := m.add(s, step{text: "$server applies the next write of $other", server: a, other: v.source})
 		t.at(a).write(s.at(v.source).stream[v.offset+1])

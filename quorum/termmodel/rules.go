@@ -2,11 +2,11 @@ package termmodel
 
 import (
 	"github.com/quorumlock/quorumlock/quorum"
-	"github.com/quorumlock/quorumlock/quorum/internal/terms"
+	"github.com/quorumlock/quorumlock/quorum/internal/grouprules"
 )
 
 // This file holds the rules under test: the decisions of the guard script and of the confirm script, which it restates, and those
-// of the client, for which it calls package terms.
+// of the client, for which it calls package grouprules.
 
 // endsTerm reports whether the changes since a greeting end the term. alone says whether the server worked alone at
 // that greeting.
@@ -26,15 +26,15 @@ func (m *model) endsTerm(changed changes, alone bool) bool {
 	return changed != 0
 }
 
-// needsNewTerm reports whether the guard script begins a term, and with it a quarantine, unless a probe is verified.
+// needsNewTerm reports whether the guard script begins a term, and with it a quarantine, unless a canary is verified.
 func (m *model) needsNewTerm(v *server) bool {
 	k := v.data().marker
 	return k.replID != v.replID || m.endsTerm(v.term.changed, k.alone)
 }
 
-// mayProbe reports whether the guard script may write a probe instead of beginning a term: only the counters of
+// mayWriteCanary reports whether the guard script may write a canary instead of beginning a term: only the counters of
 // attachments have changed.
-func (m *model) mayProbe(v *server) bool {
+func (m *model) mayWriteCanary(v *server) bool {
 	covered := syncsChanged
 	if m.Flaw == ProbeCoversEviction {
 		covered |= evictedChanged
@@ -42,16 +42,16 @@ func (m *model) mayProbe(v *server) bool {
 	return m.needsNewTerm(v) && v.data().marker.replID == v.replID && v.term.changed&^covered == 0
 }
 
-// verifies reports whether an acknowledgement of the probe counts if it arrives on l.
+// verifies reports whether an acknowledgement of the canary counts if it arrives on l.
 func (m *model) verifies(l link) bool { return !l.isNew || m.Flaw == NewLinkVerifies }
 
 // verified reports whether p shows that a majority has stayed attached.
-func (m *model) verified(p probe) bool {
+func (m *model) verified(p canary) bool {
 	return p.acks >= uint8(m.servers/2) || m.Flaw == ListedLinkVerifies
 }
 
-// probeSurvivesAttachment reports whether a probe still counts after a further link has attached.
-func (m *model) probeSurvivesAttachment() bool { return m.Flaw == StaleProbe }
+// canarySurvivesAttachment reports whether a canary still counts after a further link has attached.
+func (m *model) canarySurvivesAttachment() bool { return m.Flaw == StaleProbe }
 
 // The operations that make promises.
 var (
@@ -63,17 +63,17 @@ var (
 // that WAIT has missed.
 func (m *model) counts(op *quorum.Op, before, after quorum.Term, alone bool, missing uint8) bool {
 	needed := int(m.acknowledgements(alone))
-	check := func(t quorum.Term) terms.Check {
-		return terms.Check{Term: t, Needed: needed, Online: m.Replicas, Members: m.Replicas}
+	check := func(t quorum.Term) grouprules.Check {
+		return grouprules.Check{Term: t, Needed: needed, Online: m.Replicas, Members: m.Replicas}
 	}
-	plan := terms.Plan{}.With(op, 0, check(before))
-	confirmation := terms.Confirmation{Acknowledged: needed - int(missing), After: check(after)}
-	action, _ := terms.Judge(plan, check(before), &confirmation, m.Replicas).Apply(op, terms.Executed, terms.History{})
-	return action == terms.Count || action == terms.CountInOrder
+	plan := grouprules.Plan{}.With(op, 0, check(before))
+	confirmation := grouprules.Confirmation{Acknowledged: needed - int(missing), After: check(after)}
+	action, _ := grouprules.Judge(plan, check(before), &confirmation, m.Replicas).Apply(op, grouprules.Executed, grouprules.History{})
+	return action == grouprules.Count || action == grouprules.CountInOrder
 }
 
-// countsDuringProbe reports whether a promise can be confirmed if it was sent while a probe was pending.
-func (m *model) countsDuringProbe(renews bool) bool {
+// countsDuringCanary reports whether a promise can be confirmed if it was sent while a canary was pending.
+func (m *model) countsDuringCanary(renews bool) bool {
 	op, pending := acquire, quorum.Term{Pending: quorum.TermReconnection}
 	if renews {
 		op = renewal
@@ -108,7 +108,7 @@ func (m *model) acknowledgements(alone bool) uint8 {
 	if alone || m.Flaw == NoWait {
 		return 0
 	}
-	return uint8(terms.Needed(m.Replicas))
+	return uint8(grouprules.Needed(m.Replicas))
 }
 
 // termContinues reports whether the confirm script succeeds for r.

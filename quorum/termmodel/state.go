@@ -113,8 +113,8 @@ func (v *server) setMarker(m marker) {
 type term struct {
 	// changed compares INFO with the values that the guard script has stored last.
 	changed changes
-	// probe is the probe for the present counters.
-	probe probe
+	// canary is the canary for the present counters.
+	canary canary
 	// outlasts holds the promises that were sent before the quarantine began. The quarantine can end once it is empty.
 	outlasts promises
 	// wasAlone is true if a connection may exist that was greeted while the server worked alone.

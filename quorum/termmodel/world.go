@@ -107,15 +107,15 @@ const (
 	AloneNotRechecked
 	// RenewalWithoutLease accepts a renewal during quarantine from a client whose lease has expired or was released.
 	RenewalWithoutLease
-	// NewLinkVerifies lets a link verify a probe although it has attached after the counters were stored.
+	// NewLinkVerifies lets a link verify a canary although it has attached after the counters were stored.
 	NewLinkVerifies
-	// ListedLinkVerifies continues a term because INFO lists enough old links, which have not acknowledged the probe.
+	// ListedLinkVerifies continues a term because INFO lists enough old links, which have not acknowledged the canary.
 	ListedLinkVerifies
-	// StaleProbe accepts a probe that was written before the latest link attached.
+	// StaleProbe accepts a canary that was written before the latest link attached.
 	StaleProbe
-	// ProbeCoversEviction continues a term after a verified probe, although evicted_keys has changed.
+	// ProbeCoversEviction continues a term after a verified canary, although evicted_keys has changed.
 	ProbeCoversEviction
-	// GrantDuringProbe confirms a grant that was sent before the probe was verified.
+	// GrantDuringProbe confirms a grant that was sent before the canary was verified.
 	GrantDuringProbe
 	// AloneAgain lets an heir return to working alone after a replica has joined it.
 	AloneAgain
@@ -135,8 +135,8 @@ const (
 	GrantAfterRejoin
 	// RenewalInQuarantine is a renewal by a server in quarantine.
 	RenewalInQuarantine
-	// TermOutlastsReconnection is a verified probe, which spares the group a quarantine.
+	// TermOutlastsReconnection is a verified canary, which spares the group a quarantine.
 	TermOutlastsReconnection
-	// RenewalDuringProbe is a renewal that was sent while a probe was pending.
+	// RenewalDuringProbe is a renewal that was sent while a canary was pending.
 	RenewalDuringProbe
 )

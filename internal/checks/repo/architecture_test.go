@@ -35,13 +35,13 @@ var layering = map[string][]string{
 	"quorum":            {"clock"},
 	"quorum/memnode":    {"clock", "quorum", "quorum/internal/needs", "quorum/internal/rules"},
 	"quorum/redisnode":  {"clock", "quorum"},
-	"quorum/termmodel":  {"quorum", "quorum/internal/terms"},
+	"quorum/termmodel":  {"quorum", "quorum/internal/grouprules"},
 	"quorum/tokenmodel": {"quorum/internal/rules"},
 
 	// The safety rules depend on nothing that does I/O.
-	"quorum/internal/rules": {"clock", "quorum/internal/nodeclock"},
-	"quorum/internal/needs": {"quorum", "quorum/internal/rules"},
-	"quorum/internal/terms": {"quorum", "quorum/internal/needs"},
+	"quorum/internal/rules":      {"clock", "quorum/internal/nodeclock"},
+	"quorum/internal/needs":      {"quorum", "quorum/internal/rules"},
+	"quorum/internal/grouprules": {"quorum", "quorum/internal/needs"},
 
 	"redlock/stampede/internal/memory": {"clock"},
 
@@ -54,18 +54,18 @@ var layering = map[string][]string{
 	"quorum/redisnode/internal/lookup":  {},
 	"quorum/redisnode/internal/dial":    {"quorum/redisnode/internal/lookup"},
 	"quorum/redisnode/internal/lua":     {},
-	"quorum/redisnode/internal/wire":    {"clock", "quorum", "quorum/internal/needs", "quorum/internal/terms", "quorum/redisnode/internal/lua"},
-	"quorum/redisnode/internal/explain": {"quorum", "quorum/internal/terms", "quorum/redisnode/internal/wire", "quorum/redisnode/internal/dial", "quorum/redisnode/internal/lookup"},
+	"quorum/redisnode/internal/wire":    {"clock", "quorum", "quorum/internal/needs", "quorum/internal/grouprules", "quorum/redisnode/internal/lua"},
+	"quorum/redisnode/internal/explain": {"quorum", "quorum/internal/grouprules", "quorum/redisnode/internal/wire", "quorum/redisnode/internal/dial", "quorum/redisnode/internal/lookup"},
 	"quorum/redisnode/internal/conn":    {"clock", "quorum/redisnode/internal/wire", "quorum/redisnode/internal/explain", "quorum/redisnode/internal/dial", "quorum/redisnode/internal/lookup"},
 	"quorum/redisnode/internal/pubsub":  {"clock", "quorum", "quorum/redisnode/internal/wire", "quorum/redisnode/internal/conn"},
-	"quorum/redisnode/internal/locate": {
-		"clock", "quorum/internal/terms", "quorum/redisnode/internal/wire", "quorum/redisnode/internal/explain",
+	"quorum/redisnode/internal/upstream": {
+		"clock", "quorum/internal/grouprules", "quorum/redisnode/internal/wire", "quorum/redisnode/internal/explain",
 		"quorum/redisnode/internal/conn", "quorum/redisnode/internal/dial", "quorum/redisnode/internal/lookup",
 	},
 	"quorum/redisnode/internal/pipe": {
-		"clock", "quorum", "quorum/internal/needs", "quorum/internal/terms", "quorum/redisnode/internal/lua",
+		"clock", "quorum", "quorum/internal/needs", "quorum/internal/grouprules", "quorum/redisnode/internal/lua",
 		"quorum/redisnode/internal/wire", "quorum/redisnode/internal/explain", "quorum/redisnode/internal/conn",
-		"quorum/redisnode/internal/locate", "quorum/redisnode/internal/dial", "quorum/redisnode/internal/lookup",
+		"quorum/redisnode/internal/upstream", "quorum/redisnode/internal/dial", "quorum/redisnode/internal/lookup",
 	},
 
 	// Code for operators is kept apart from the code that acquires locks.

@@ -197,7 +197,7 @@ func TestRules_UseNoIOGoroutineMutexOrClock(t *testing.T) {
 	allowed := []string{"cmp", "errors", "fmt", "math", "slices", "strconv", "strings", "time"}
 	impure := regexp.MustCompile(`(?m)^\s*go |\bchan\b|\btime\.(Now|Since|Until|Sleep|After|New|Tick)|\bclock\.(Clock|System|Process|Wall)|\bfmt\.(Print|Fprint)`)
 	imports := sourceImports(t)
-	for _, pkg := range []string{"quorum/internal/rules", "quorum/internal/terms", "quorum/internal/nodeclock", "internal/plurality"} {
+	for _, pkg := range []string{"quorum/internal/rules", "quorum/internal/grouprules", "quorum/internal/nodeclock", "internal/plurality"} {
 		for imported := range imports[pkg] {
 			if !within(imported, module) && !slices.Contains(allowed, imported) {
 				t.Errorf("package %s imports %s", pkg, imported)

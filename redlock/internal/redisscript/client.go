@@ -50,14 +50,14 @@ func hidesShards(client redis.UniversalClient) (hides bool) {
 		return false
 	}
 	defer func() { _ = recover() }() // a test double may implement only some methods
-	ctx, cancel := context.WithTimeout(context.Background(), maxProbeTime)
+	ctx, cancel := context.WithTimeout(context.Background(), maxDetectionTime)
 	defer cancel()
 	err := client.Watch(ctx, func(*redis.Tx) error { return nil })
 	return err != nil && strings.Contains(err.Error(), "requires at least one key")
 }
 
-// maxProbeTime limits hidesShards for a [redis.MultiDBClient], which may first choose another database.
-const maxProbeTime = time.Second
+// maxDetectionTime limits hidesShards for a [redis.MultiDBClient], which may first choose another database.
+const maxDetectionTime = time.Second
 
 // ForEachServer calls fn with a client for each server that has a part of the keys, possibly concurrently. ok is false, and fn is not
 // called, if client wraps a Cluster or Ring client without giving access to its shards.

@@ -49,7 +49,7 @@ type rollCall struct {
 	entries []rollEntry
 	updates chan rollEntry
 	cancel  context.CancelFunc
-	probes  sync.WaitGroup
+	asking  sync.WaitGroup
 }
 
 // A rollEntry is the state of one node in a roll call.
@@ -64,12 +64,12 @@ type rollEntry struct {
 	absence error
 }
 
-// A probeFunc returns the run and absence of a [rollEntry]. It calls progressed at most twice: after the dial, and after
+// An askFunc returns the run and absence of a [rollEntry]. It calls progressed at most twice: after the dial, and after
 // the login.
-type probeFunc func(ctx context.Context, node *redisnode.Endpoint, progressed func()) (run string, absence error)
+type askFunc func(ctx context.Context, node *redisnode.Endpoint, progressed func()) (run string, absence error)
 
-// startRollCall starts probe for each node. The caller must call stop.
-func startRollCall(ctx context.Context, nodes []*redisnode.Endpoint, probe probeFunc) *rollCall {
+// startRollCall calls ask for each node, in the background. The caller must call stop.
+func startRollCall(ctx context.Context, nodes []*redisnode.Endpoint, ask askFunc) *rollCall {
 	r := &rollCall{nodes: nodes, began: time.Now(), entries: make([]rollEntry, len(nodes)), updates: make(chan rollEntry, 3*len(nodes))}
 	ctx, r.cancel = context.WithCancel(ctx)
 	if len(nodes) == 1 { // a single node has no duplicate, and its reply is always needed
@@ -77,17 +77,17 @@ func startRollCall(ctx context.Context, nodes []*redisnode.Endpoint, probe probe
 		return r
 	}
 	for i, node := range nodes {
-		r.probes.Go(func() {
-			run, absence := probe(ctx, node, func() { r.updates <- rollEntry{index: i, progress: time.Since(r.began)} })
+		r.asking.Go(func() {
+			run, absence := ask(ctx, node, func() { r.updates <- rollEntry{index: i, progress: time.Since(r.began)} })
 			r.updates <- rollEntry{index: i, finished: true, run: run, absence: absence}
 		})
 	}
 	return r
 }
 
-// runIDProbe returns the [probeFunc] that asks a server, or a group's primary. It limits the login and the request separately,
+// askRunID returns the [askFunc] that asks a server, or a group's primary. It limits the login and the request separately,
 // so that it detects a frozen server early, and still gives a distant server enough time.
-func runIDProbe(loginTimeout time.Duration) probeFunc {
+func askRunID(loginTimeout time.Duration) askFunc {
 	return func(ctx context.Context, e *redisnode.Endpoint, progressed func()) (run string, absence error) {
 		var loggedIn atomic.Bool
 		endpoint, options := *e, *e.Options
@@ -122,10 +122,10 @@ func runIDProbe(loginTimeout time.Duration) probeFunc {
 	}
 }
 
-// stop cancels the probes that still run, and waits for them.
+// stop cancels the requests that still run, and waits for them.
 func (r *rollCall) stop() {
 	r.cancel()
-	r.probes.Wait()
+	r.asking.Wait()
 }
 
 // unfinished returns the number of nodes that have neither replied nor failed.
@@ -143,11 +143,11 @@ func (r *rollCall) awaitAll() { r.awaitUntil(0) }
 
 func (r *rollCall) awaitUntil(unfinished int) {
 	for r.unfinished() > unfinished {
-		r.record(<-r.updates) // probes return when the context is canceled
+		r.record(<-r.updates) // requests return when the context is canceled
 	}
 }
 
-// record stores an update. It ignores progress that a group's background connection reports after the probe has finished.
+// record stores an update. It ignores progress that a group's background connection reports after the request has finished.
 func (r *rollCall) record(update rollEntry) {
 	if !r.entries[update.index].finished {
 		r.entries[update.index] = update
@@ -211,7 +211,7 @@ func (r *rollCall) checkDistinct() error {
 // CheckDistinct returns an error if two nodes are the same server, whose vote would count twice. It waits for all nodes, and
 // skips those that do not reply or do not report a run ID.
 func CheckDistinct(ctx context.Context, nodes []*redisnode.Endpoint) error {
-	r := startRollCall(ctx, nodes, runIDProbe(time.Second))
+	r := startRollCall(ctx, nodes, askRunID(time.Second))
 	defer r.stop()
 	r.awaitAll()
 	return r.checkDistinct()

@@ -18,7 +18,7 @@ type Survey struct {
 	endpoints []*redisnode.Endpoint
 	maxTTL    time.Duration
 	options   []redlock.Option
-	probe     probeFunc
+	ask       askFunc
 
 	// roll is the latest roll call, or nil. rollUsed is when the Survey stopped waiting for it.
 	roll     *rollCall
@@ -45,7 +45,7 @@ func (f NodesFlag) NewSurvey(maxTTL time.Duration, opts ...redlock.Option) (*Sur
 		return nil, err
 	}
 	// The commands name the failed nodes themselves, and a node that is skipped need not be down.
-	return &Survey{endpoints: endpoints, maxTTL: maxTTL, options: append(opts, QuietHooks(true)), probe: runIDProbe(LoginTimeout)}, nil
+	return &Survey{endpoints: endpoints, maxTTL: maxTTL, options: append(opts, QuietHooks(true)), ask: askRunID(LoginTimeout)}, nil
 }
 
 // rollCallLifetime is how long further calls of [Survey.Read] rely on a roll call.
@@ -57,7 +57,7 @@ const rollCallLifetime = 500 * time.Millisecond
 func (s *Survey) Read(ctx context.Context, read func(View) (conclusive bool, err error)) error {
 	if s.roll == nil || time.Since(s.rollUsed) > rollCallLifetime {
 		s.stopRollCall()
-		s.roll = startRollCall(ctx, s.endpoints, s.probe)
+		s.roll = startRollCall(ctx, s.endpoints, s.ask)
 		s.roll.awaitMost()
 		s.rollUsed = time.Now()
 	}

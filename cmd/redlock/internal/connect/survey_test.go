@@ -42,7 +42,7 @@ func fakeSurvey(t *testing.T, servers []fakeServer) *Survey {
 	for i := range servers {
 		s.endpoints = append(s.endpoints, &redisnode.Endpoint{Options: &redis.Options{Addr: fmt.Sprintf("127.0.0.1:%d", i+1), Dialer: refuse}})
 	}
-	s.probe = func(ctx context.Context, e *redisnode.Endpoint, progressed func()) (string, error) {
+	s.ask = func(ctx context.Context, e *redisnode.Endpoint, progressed func()) (string, error) {
 		server := servers[slices.Index(s.endpoints, e)]
 		_ = clock.Sleep(ctx, server.dial)
 		progressed()

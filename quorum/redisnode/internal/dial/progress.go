@@ -15,7 +15,7 @@ type Step string
 const (
 	stepCredentials Step = "getting the credentials"
 	stepDialer      Step = "the Dialer"
-	stepLookup      Step = "the name lookup"
+	stepResolve     Step = "the name lookup"
 	stepConnect     Step = "connecting"
 	stepTLS         Step = "the TLS handshake"
 	stepLogin       Step = "the first request to Redis"
@@ -68,7 +68,7 @@ func (p *Progress) Current() Step {
 func (p *Progress) traceDial(ctx context.Context, usesTLS bool) context.Context {
 	p.Reach(stepDialer)
 	return httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
-		DNSStart:     func(httptrace.DNSStartInfo) { p.Reach(stepLookup) },
+		DNSStart:     func(httptrace.DNSStartInfo) { p.Reach(stepResolve) },
 		ConnectStart: func(string, string) { p.Reach(stepConnect) },
 		ConnectDone: func(_, _ string, err error) {
 			switch {

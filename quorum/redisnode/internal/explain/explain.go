@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/quorumlock/quorumlock/quorum"
-	"github.com/quorumlock/quorumlock/quorum/internal/terms"
+	"github.com/quorumlock/quorumlock/quorum/internal/grouprules"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/dial"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/lookup"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/wire"
@@ -98,13 +98,13 @@ func (n *Node) advise(err error, d Diagnosis, primary *lookup.Candidate) error {
 
 // onGroup corrects d, the diagnosis that err would have on a single server.
 func (n *Node) onGroup(err error, d Diagnosis) Diagnosis {
-	if replicas, is := errors.AsType[*terms.ReplicasError](err); is {
+	if replicas, is := errors.AsType[*grouprules.ReplicasError](err); is {
 		return Diagnosis{Code: "REPLICAS", Advice: replicas.Advice(n.Replicas)}
 	}
-	if _, is := errors.AsType[*terms.PendingError](err); is {
+	if _, is := errors.AsType[*grouprules.PendingError](err); is {
 		return Diagnosis{Code: "TERM"}
 	}
-	if errors.Is(err, terms.ErrNoTimeLeft) {
+	if errors.Is(err, grouprules.ErrNoTimeLeft) {
 		return Diagnosis{Code: "LAG"} // without a code, the engine would take the server for down, although it has replied
 	}
 	d.Advice = strings.TrimSuffix(d.Advice, withoutGuard) // a group cannot do without the restart guard

@@ -11,8 +11,8 @@
 --                               snapshot and so have forgotten that
 --
 -- A replica that connects begins no term if a majority has stayed attached, because no other primary can have confirmed a lock
--- then. Links that are merely listed may be half open, so the script writes a probe, which enough old links have to
--- acknowledge. A link is old if it was there when the counters were last stored. Until the probe is verified, the term is
+-- then. Links that are merely listed may be half open, so the script writes a canary, which enough old links have to
+-- acknowledge. A link is old if it was there when the counters were last stored. Until the canary is verified, the term is
 -- pending, and clients count only the answers that a quarantine would allow.
 --
 -- Every call also begins a term while the slot of a Cluster tag is migrating. If the migration is abandoned, the locks that have
@@ -38,7 +38,7 @@
 --   cause      why the latest quarantine began, as an index of CAUSES; 0 if that is unknown. A term that begins during a
 --              quarantine restarts it, but does not change its cause
 --   pending    the cause to report for a new term that may be due; 0 if none is
---   avoidable  1 if a probe can still avert the pending term
+--   avoidable  1 if a canary can still avert the pending term
 --   repeats    how many terms in a row have begun with the latest event, each within REPEAT_WINDOW of the next and the last one of now
 --   duplicates how many responsive replicas are not counted, because another one has the same address
 --   latest     the event that began the latest term, if that differs from cause; otherwise 0
@@ -52,13 +52,13 @@
 --   alone    "1" while that process is a lone heir, else "0"
 --   beat     when this script last ran there, in microseconds since 1970 and to within half a second
 --   forks    master_replid and total_forks, from a moment when syncs was current and no snapshot was running; or empty
---   probe    the ID under which the probe was written, master_repl_offset before the probe, and the time
+--   probe    the ID under which the canary was written, master_repl_offset before the canary, and the time
 --   cause    the stored ID, and why the quarantine began. Older clients change the ID without this field, which makes it void
 --   repeats  the event that began the latest term, how many terms in a row have had it, and when the latest began. Only for diagnosis
 --   write    set by the client before WAIT, which from Redis 7.2 on covers only the connection's own writes
 local call, find, match, format = redis.call, string.find, string.match, string.format
 local META, declared, isObserver = KEYS[1], tonumber(ARGV[1]), ARGV[2] == '1'
-local BEAT_INTERVAL, MIN_HEIR_AGE, PROBE_TIMEOUT = 500000, 2000000, 2000000 -- microseconds
+local BEAT_INTERVAL, MIN_HEIR_AGE, CANARY_TIMEOUT = 500000, 2000000, 2000000 -- microseconds
 local REPEAT_WINDOW = 600000000 -- microseconds
 local QUARANTINE_PER_MAX_TTL = 1100 -- microseconds per millisecond of MaxTTL, with a margin for drift
 local MAX_LAG = 3 -- seconds without a sign of life, after which a link is silent
@@ -116,7 +116,7 @@ if declared >= 2 and online - heard <= needed then
   members = heard
 end
 
-local primary, storedReplid, storedSyncs, storedEvicted, storedAlone, beat, open, storedForks, probe, storedCause, storedRepeats,
+local primary, storedReplid, storedSyncs, storedEvicted, storedAlone, beat, open, storedForks, canary, storedCause, storedRepeats,
   born, tmax = unpack(call('HMGET', META, 'primary', 'replid', 'syncs', 'evicted', 'alone', 'beat', 'open', 'forks', 'probe', 'cause',
   'repeats', 'born', 'tmax'))
 local wasAlone, hasPrimary = storedAlone == '1', (primary or '') ~= ''
@@ -146,7 +146,7 @@ end
 local forks = optionalField(stats, 'total_forks')
 forks = forks and replid .. ' ' .. forks
 
--- oldOffsets returns the acknowledged offsets of the old links that can be expected to acknowledge a probe. full and partial
+-- oldOffsets returns the acknowledged offsets of the old links that can be expected to acknowledge a canary. full and partial
 -- are the numbers of synchronizations since the counters were stored. Each has added one link at the end of the list, so all
 -- links before those are old. If a new link has left again, an old one is mistaken for new, which is safe.
 local function oldOffsets(full, partial)
@@ -178,7 +178,7 @@ local function oldOffsets(full, partial)
 end
 
 -- judgeReconnection returns why a term is pending after the counters have changed, or nil if a majority has stayed attached.
--- The second result is true if a probe can still show that, and the third if that probe has to be written.
+-- The second result is true if a canary can still show that, and the third if that canary has to be written.
 local function judgeReconnection()
   local full, partial = match(storedSyncs or '', '^(%d+)%+(%d+)$')
   full = field(stats, 'sync_full') - (full or math.huge)
@@ -192,21 +192,21 @@ local function judgeReconnection()
     or not optionalField(replication, 'master_repl_offset') then
     return RECONNECTION
   end
-  local probeID, probeOffset, probeTime = match(probe or '', '^(.*) (%d+) (%d+)$')
-  if probeID ~= id then
+  local canaryID, canaryOffset, canaryTime = match(canary or '', '^(.*) (%d+) (%d+)$')
+  if canaryID ~= id then
     return RECONNECTION, true, true
   end
   local acks = 0
   for _, offset in ipairs(offsets) do
-    acks = acks + (offset > tonumber(probeOffset) and 1 or 0)
+    acks = acks + (offset > tonumber(canaryOffset) and 1 or 0)
   end
   if acks >= needed then
     return nil
   end
-  return RECONNECTION, math.abs(micros - probeTime) <= PROBE_TIMEOUT
+  return RECONNECTION, math.abs(micros - canaryTime) <= CANARY_TIMEOUT
 end
 
-local pending, avoidable, lacksProbe
+local pending, avoidable, lacksCanary
 if storedReplid ~= replid then
   pending = storedReplid and (hasMovedHere and SLOT_MIGRATION or NEW_PRIMARY) or FIRST_USE
 elseif storedEvicted ~= evicted then
@@ -214,7 +214,7 @@ elseif storedEvicted ~= evicted then
 elseif isMigrating() then
   pending = SLOT_MIGRATION
 elseif storedSyncs ~= syncs and not (wasAlone and declared == 1) then
-  pending, avoidable, lacksProbe = judgeReconnection()
+  pending, avoidable, lacksCanary = judgeReconnection()
 end
 
 local function causeNamed(name)
@@ -240,7 +240,7 @@ local keepsCause = cause ~= 0 and (not open or open == '0') and sinceLatest < QU
   and (storedReplid == replid or (tonumber(born or nil) or 0) <= beat)
 
 -- A full server refuses HSET only as the first write of a script, so both branches begin their writes with HDEL.
-if mayWrite and lacksProbe then
+if mayWrite and lacksCanary then
   call('HDEL', META, 'probe')
   call('HSET', META, 'probe', format('%s %s %.0f', id, field(replication, 'master_repl_offset'), micros))
 elseif mayWrite and not avoidable then

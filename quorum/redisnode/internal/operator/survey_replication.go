@@ -70,13 +70,13 @@ func (v *surveyor) checkReplicationLogins(ctx context.Context, r *survey.Report)
 
 // acceptsLogin begins a replica's handshake with the server at addr. It reports false only if the server refuses that.
 func (v *surveyor) acceptsLogin(ctx context.Context, addr string, login replicationLogin) bool {
-	handshake := []probe{{command: []any{"replconf"}}, {command: []any{"psync"}}} // without arguments, they do nothing
+	handshake := []rightsCheck{{command: []any{"replconf"}}, {command: []any{"psync"}}} // without arguments, they do nothing
 	switch {
 	case login.password == "":
 	case login.user == "":
-		handshake = slices.Insert(handshake, 0, probe{command: []any{"auth", login.password}})
+		handshake = slices.Insert(handshake, 0, rightsCheck{command: []any{"auth", login.password}})
 	default:
-		handshake = slices.Insert(handshake, 0, probe{command: []any{"auth", login.user, login.password}})
+		handshake = slices.Insert(handshake, 0, rightsCheck{command: []any{"auth", login.user, login.password}})
 	}
 	var errs []error
 	v.Group.Ask(&redis.Options{Addr: addr, TLSConfig: v.Options.TLSConfig}, func(client *redis.Client) { errs = send(ctx, client, handshake) })

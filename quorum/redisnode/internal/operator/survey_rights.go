@@ -17,17 +17,17 @@ import (
 // lock is impossible there. But Redis checks that a command exists, and that the user may run it, before it checks the server's
 // role, the key's slot or the values of the arguments.
 
-// A probe is a command whose arguments are invalid, or leave it nothing to do. key is the key whose permission it tests, or "".
-type probe struct {
+// A rightsCheck is a command whose arguments are invalid, or leave it nothing to do. key is the key whose permission it tests, or "".
+type rightsCheck struct {
 	key     string
 	command []any
 }
 
-// lockProbes returns a probe for each command and key that acquiring, renewing and releasing need.
-func (v *surveyor) lockProbes() []probe {
+// lockChecks returns a check for each command and key that acquiring, renewing and releasing need.
+func (v *surveyor) lockChecks() []rightsCheck {
 	lock, meta := v.LockPrefix+v.Key, v.MetaKey
 	token := ownPrefix + v.LockPrefix + "token:" + lock
-	probes := []probe{
+	checks := []rightsCheck{
 		{lock, []any{"eval", "return 1", 1, lock}},
 		{lock, []any{"evalsha", strings.Repeat("0", 40), 1, lock}},
 		{"", []any{"time"}},
@@ -41,22 +41,22 @@ func (v *surveyor) lockProbes() []probe {
 		{meta, []any{"hset", meta, "a", "b", "without a value"}},
 	}
 	if v.Guarded {
-		probes = append(probes, probe{meta, []any{"hdel", meta, ""}}, probe{"", []any{"info", "cluster"}})
+		checks = append(checks, rightsCheck{meta, []any{"hdel", meta, ""}}, rightsCheck{"", []any{"info", "cluster"}})
 	}
 	if v.Group != nil && v.Group.Replicas > 0 {
-		probes = append(probes, probe{"", []any{"wait", 0, 1}})
+		checks = append(checks, rightsCheck{"", []any{"wait", 0, 1}})
 	}
 	if v.Group != nil && v.Group.Tag != "" {
-		probes = append(probes, probe{"", []any{"cluster", "slots"}})
+		checks = append(checks, rightsCheck{"", []any{"cluster", "slots"}})
 	}
-	return probes
+	return checks
 }
 
-// send returns the error of each probe.
-func send(ctx context.Context, client *redis.Client, probes []probe) (errs []error) {
-	replies, _ := client.Pipelined(ctx, func(p redis.Pipeliner) error { // most probes fail by design
-		for _, probe := range probes {
-			p.Do(ctx, probe.command...)
+// send returns the error of each check.
+func send(ctx context.Context, client *redis.Client, checks []rightsCheck) (errs []error) {
+	replies, _ := client.Pipelined(ctx, func(p redis.Pipeliner) error { // most checks fail by design
+		for _, check := range checks {
+			p.Do(ctx, check.command...)
 		}
 		return nil
 	})
@@ -68,9 +68,9 @@ func send(ctx context.Context, client *redis.Client, probes []probe) (errs []err
 
 // checkRights sets to.Denied and to.Unknown.
 func (v *surveyor) checkRights(ctx context.Context, client *redis.Client, to *survey.Server) {
-	probes := v.lockProbes()
-	for i, err := range send(ctx, client, probes) {
-		switch p := probes[i]; {
+	checks := v.lockChecks()
+	for i, err := range send(ctx, client, checks) {
+		switch p := checks[i]; {
 		case isUnknownCommand(err):
 			to.Unknown = append(to.Unknown, strings.ToUpper(fmt.Sprint(p.command[0])))
 		case !redis.HasErrorPrefix(err, "NOPERM"):
@@ -100,13 +100,13 @@ var monitoring = [][]any{{"ping"}, {"info"}, {"publish", helloChannel, ""}, {"su
 // checkPromotion sets replica.UnknownToSentinel and replica.SentinelRights.
 func (v *surveyor) checkPromotion(ctx context.Context, client *redis.Client, replica *survey.Server) {
 	// The number of arguments is wrong, which Redis notices before it checks a permission.
-	var probes []probe
+	var checks []rightsCheck
 	for _, command := range [][]any{{"multi", ""}, {"slaveof"}, {"config"}, {"client"}, {"exec", ""}, {"publish"}, {"subscribe"}} {
-		probes = append(probes, probe{command: command})
+		checks = append(checks, rightsCheck{command: command})
 	}
-	for i, err := range send(ctx, client, probes) {
+	for i, err := range send(ctx, client, checks) {
 		if isUnknownCommand(err) {
-			replica.UnknownToSentinel = append(replica.UnknownToSentinel, strings.ToUpper(fmt.Sprint(probes[i].command[0])))
+			replica.UnknownToSentinel = append(replica.UnknownToSentinel, strings.ToUpper(fmt.Sprint(checks[i].command[0])))
 		}
 	}
 	if mayDryRun(ctx, client) {
@@ -155,7 +155,7 @@ func rightsOf(ctx context.Context, client *redis.Client, user string, commands [
 	return rights
 }
 
-// tryRenewal sets the expiry of the probe key in a script, as a renewal does. The key need not exist.
+// tryRenewal sets the expiry of quorum.ProbeKey in a script, as a renewal does. The key need not exist.
 func (s *Server) tryRenewal(ctx context.Context) error {
 	client, closeClient := s.cancelableClient(ctx)
 	defer closeClient()

@@ -8,13 +8,13 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/quorum"
+	"github.com/quorumlock/quorumlock/quorum/internal/grouprules"
 	"github.com/quorumlock/quorumlock/quorum/internal/needs"
-	"github.com/quorumlock/quorumlock/quorum/internal/terms"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/explain"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/wire"
 )
 
-// This file carries out the confirmations of a replicated group. Package terms describes them, and makes the decisions.
+// This file carries out the confirmations of a replicated group. Package grouprules describes them, and makes the decisions.
 
 // A group is the state that a node has only on a replicated group.
 type group struct {
@@ -66,19 +66,19 @@ func (g *group) admit(p *Pipe, r *request) error {
 
 // planConfirmation decides which commands follow b, from the term that l has seen last. The caller holds mu.
 func (*group) planConfirmation(l *link, b *batch) {
-	b.plan = terms.Plan{}
+	b.plan = grouprules.Plan{}
 	for _, r := range b.requests {
 		b.plan = b.plan.With(&r.op, r.timeout, l.term)
 	}
-	if b.plan.ChecksTerm && l.replicaProbeIsNew {
-		b.plan, l.replicaProbeIsNew = b.plan.WithReplicaProbe(l.term), false
+	if b.plan.ChecksTerm && l.canaryIsNew {
+		b.plan, l.canaryIsNew = b.plan.WithCanary(l.term), false
 	}
 }
 
 // readConfirmation reads the replies that follow the reply to the oldest batch in flight on l, if there are any. An error
 // means that the connection is unusable.
 func (*group) readConfirmation(p *Pipe, l *link) error {
-	var plan terms.Plan
+	var plan grouprules.Plan
 	p.mu.Lock()
 	if b := p.awaited(l); b != nil {
 		plan = b.plan
@@ -90,8 +90,8 @@ func (*group) readConfirmation(p *Pipe, l *link) error {
 
 // confirmed returns the outcome of batch b, and records its confirmation c. A connection has one batch in flight, so l.term is
 // still the check from before b. The caller holds mu.
-func (g *group) confirmed(p *Pipe, l *link, b *batch, c *terms.Confirmation) terms.Outcome {
-	o := terms.Judge(b.plan, l.term, c, g.replicas)
+func (g *group) confirmed(p *Pipe, l *link, b *batch, c *grouprules.Confirmation) grouprules.Outcome {
+	o := grouprules.Judge(b.plan, l.term, c, g.replicas)
 	l.inWait = false
 	switch {
 	case !b.plan.ChecksTerm:
@@ -113,19 +113,19 @@ func (g *group) confirmed(p *Pipe, l *link, b *batch, c *terms.Confirmation) ter
 
 // settlement returns what the outcome o of a batch means for r: it is sent again if again is true, and fails if err is not nil.
 // Otherwise result is its answer. resend holds the earlier requests of the batch that are sent again.
-func (r *request) settlement(o terms.Outcome, result wire.Result, resend []*request) (again bool, err error) {
+func (r *request) settlement(o grouprules.Outcome, result wire.Result, resend []*request) (again bool, err error) {
 	action, err := o.Apply(&r.op, result.Kind(), r.history)
 	switch action {
-	case terms.Resend:
+	case grouprules.Resend:
 		again, r.history = true, r.history.Retried()
-	case terms.CountInOrder:
+	case grouprules.CountInOrder:
 		again = slices.ContainsFunc(resend, func(earlier *request) bool { return earlier.op.Value == r.op.Value })
 	}
 	return again, err
 }
 
 // reportRefusal adds to the answer of a call of guard.lua why the group cannot confirm batches, if o has a reason.
-func (p *Pipe) reportRefusal(answer *quorum.Answer, o terms.Outcome) {
+func (p *Pipe) reportRefusal(answer *quorum.Answer, o grouprules.Outcome) {
 	if err := o.Refusal(); err != nil && answer.Guard != nil {
 		state := *answer.Guard // the link keeps the original
 		state.Refusal, answer.Guard = p.failure(err), &state
@@ -135,7 +135,7 @@ func (p *Pipe) reportRefusal(answer *quorum.Answer, o terms.Outcome) {
 // rediscover starts to replace l if err says that its server has lost its replicas: one of them may be the primary by now. The
 // caller holds mu.
 func (p *Pipe) rediscover(l *link, err error) {
-	if replicas, is := errors.AsType[*terms.ReplicasError](err); is && replicas.Problem != terms.TooManyOnline {
+	if replicas, is := errors.AsType[*grouprules.ReplicasError](err); is && replicas.Problem != grouprules.TooManyOnline {
 		p.leave(l, "")
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/quorum"
-	"github.com/quorumlock/quorumlock/quorum/internal/terms"
+	"github.com/quorumlock/quorumlock/quorum/internal/grouprules"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/explain"
 )
 
@@ -49,7 +49,7 @@ func TestTermCheck_IsLeftToBatchInFlight(t *testing.T) {
 	if !p.needsTermCheck(time.Second) {
 		t.Error("an idle node does not check its term")
 	}
-	p.box.send(&batch{plan: terms.Plan{ChecksTerm: true}}, now)
+	p.box.send(&batch{plan: grouprules.Plan{ChecksTerm: true}}, now)
 	if p.needsTermCheck(time.Second) {
 		t.Error("the node checks its term although a check is in flight")
 	}

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/quorum"
-	"github.com/quorumlock/quorumlock/quorum/internal/terms"
+	"github.com/quorumlock/quorumlock/quorum/internal/grouprules"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/explain"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/wire"
 )
@@ -55,7 +55,7 @@ func (h *health) noteReply(b *batch, r *wire.Reply, now time.Time) {
 		if explain.RejectsEveryLock(r.Refusal) {
 			h.rejectedAt = now
 		}
-	case r.Results[i].Kind() == terms.Errored:
+	case r.Results[i].Kind() == grouprules.Errored:
 		if explain.RejectsEveryLock(r.Results[i].ErrorText()) {
 			h.rejectedAt = now
 		}
@@ -65,13 +65,13 @@ func (h *health) noteReply(b *batch, r *wire.Reply, now time.Time) {
 	}
 }
 
-func (h *health) noteConfirmation(plan terms.Plan, c *terms.Confirmation, now time.Time) {
+func (h *health) noteConfirmation(plan grouprules.Plan, c *grouprules.Confirmation, now time.Time) {
 	if !plan.ChecksTerm || c.LacksScript() {
 		return
 	}
 	h.termErr = c.CheckErr
 	switch {
-	case plan.Needed == 0 || plan.ForReplicaProbe || c.CheckErr != nil:
+	case plan.Needed == 0 || plan.ForCanary || c.CheckErr != nil:
 	case c.WaitErr != nil:
 		h.rejectedAt = now
 	case c.Acknowledged < plan.Needed:
@@ -122,7 +122,7 @@ func (p *Pipe) condition(replicas quorum.ReplicaCounts, now time.Time) quorum.Co
 // closes idle connections and opens one on demand. The caller holds mu.
 func (p *Pipe) conditionWithoutLink(now time.Time) quorum.Condition {
 	err := p.health.connectErr
-	_, lacksReplicas := errors.AsType[*terms.ReplicasError](err)
+	_, lacksReplicas := errors.AsType[*grouprules.ReplicasError](err)
 	switch {
 	case lacksReplicas:
 		return quorum.NodeMissingReplicas
@@ -135,7 +135,7 @@ func (p *Pipe) conditionWithoutLink(now time.Time) quorum.Condition {
 }
 
 func (g *group) countServers(p *Pipe, h *quorum.Health) {
-	h.Replicas = quorum.ReplicaCounts{Declared: g.replicas, Needed: terms.Needed(g.replicas)}
+	h.Replicas = quorum.ReplicaCounts{Declared: g.replicas, Needed: grouprules.Needed(g.replicas)}
 	if l := p.link; l != nil && p.health.termErr == nil {
 		h.Replicas.Needed, h.Replicas.Working = l.term.Needed, l.term.Working
 	}

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/quorum"
-	"github.com/quorumlock/quorumlock/quorum/internal/terms"
+	"github.com/quorumlock/quorumlock/quorum/internal/grouprules"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/conn"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/dial"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/lookup"
@@ -51,12 +51,12 @@ type link struct {
 	// state is the server's latest guard state, or nil if guard.lua was never called on this link.
 	state *quorum.GuardState
 	// term is the latest reply of term.lua, which arrived at termCheckedAt. Both are zero unless the node is a group.
-	term          terms.Check
+	term          grouprules.Check
 	termCheckedAt time.Time
 	// hiddenSince is since when every term check has shown undeclared replicas behind a shared address, or the zero time.
 	hiddenSince time.Time
-	// replicaProbeIsNew is true if term has a pending probe for which no batch has waited yet.
-	replicaProbeIsNew bool
+	// canaryIsNew is true if term has a pending canary for which no batch has waited yet.
+	canaryIsNew bool
 	// inWait is true while the reply to a batch has arrived, but the reply to its WAIT has not.
 	inWait bool
 	// slotMoved is true once the server of a Cluster has replied MOVED.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/clock"
-	"github.com/quorumlock/quorumlock/quorum/internal/terms"
+	"github.com/quorumlock/quorumlock/quorum/internal/grouprules"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/wire"
 )
 
@@ -21,7 +21,7 @@ type batch struct {
 	// run is the server's run_id, from the guard handshake of the connection.
 	run string
 	// plan says how the batch is confirmed on a replicated group.
-	plan terms.Plan
+	plan grouprules.Plan
 	// sent is the reading of the node's clock just before the write, for sampling the server's clock.
 	sent clock.Instant
 	// at is the system time just before the write, for detecting a silent server.

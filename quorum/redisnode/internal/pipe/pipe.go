@@ -27,8 +27,8 @@ import (
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/conn"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/explain"
-	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/locate"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/lookup"
+	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/upstream"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/wire"
 )
 
@@ -38,7 +38,7 @@ type Config struct {
 	Clock clock.Clock
 	Keys  *wire.Keyspace
 	// Source and the Dialer of Connector belong to the pipe, which closes them.
-	Source    *locate.Source
+	Source    *upstream.Source
 	Connector *conn.Connector
 	Explainer explain.Node
 	// Replicated is true for a group, of which the client has declared that many Replicas.

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/quorum"
+	"github.com/quorumlock/quorumlock/quorum/internal/grouprules"
 	"github.com/quorumlock/quorumlock/quorum/internal/needs"
-	"github.com/quorumlock/quorumlock/quorum/internal/terms"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/explain"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/wire"
 )
@@ -82,7 +82,7 @@ func (p *Pipe) answered(l *link, r *wire.Reply, settled []*request) []*request {
 		p.starvation.Observe(l.heard.Sub(b.at) - p.box.distance)
 	}
 	p.health.noteReply(b, r, l.heard)
-	var confirmed terms.Outcome // the answers of a single server count as they are
+	var confirmed grouprules.Outcome // the answers of a single server count as they are
 	if p.group != nil {
 		confirmed = p.group.confirmed(p, l, b, &r.Confirmation)
 	}
@@ -112,7 +112,7 @@ func (p *Pipe) answered(l *link, r *wire.Reply, settled []*request) []*request {
 
 // settleBatch applies the script's results to the requests of b, and appends the requests that now have an answer to settled.
 // The caller holds mu.
-func (p *Pipe) settleBatch(l *link, b *batch, results []wire.Result, confirmed terms.Outcome, seen wire.Sample, settled []*request) []*request {
+func (p *Pipe) settleBatch(l *link, b *batch, results []wire.Result, confirmed grouprules.Outcome, seen wire.Sample, settled []*request) []*request {
 	tooLate := false
 	var resend []*request
 	for i, request := range b.requests {
@@ -157,7 +157,7 @@ func (p *Pipe) settle(l *link, r *request, result wire.Result, seen wire.Sample)
 	answer, err := result.Answer(&r.op)
 	if err != nil {
 		failure := p.Explainer.FailureOf(&r.op, err, p.primary.Load())
-		if result.Kind() != terms.Errored {
+		if result.Kind() != grouprules.Errored {
 			return r.fail(failure)
 		}
 		p.noteRejection(l, result.ErrorText(), false)

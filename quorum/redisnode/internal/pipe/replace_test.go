@@ -11,8 +11,8 @@ import (
 
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/conn"
-	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/locate"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/lookup"
+	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/upstream"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/wire"
 )
 
@@ -22,7 +22,7 @@ import (
 func TestNoteRejection_FirstMovedResetsReconnectBackoff(t *testing.T) {
 	noServer := func(context.Context, string, string) (net.Conn, error) { return nil, errors.New("no server") }
 	opts := &redis.Options{Dialer: noServer}
-	source := locate.OnCluster([]string{"seed:1"}, "t", opts)
+	source := upstream.OnCluster([]string{"seed:1"}, "t", opts)
 	p := New(Config{
 		Clock: clock.System(), Keys: wire.TaggedKeyspace("t"), Replicated: true,
 		Source: source, Connector: conn.NewConnector(opts, source.Dialer, source.Identify, clock.System()),

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/quorum"
-	"github.com/quorumlock/quorumlock/quorum/internal/terms"
+	"github.com/quorumlock/quorumlock/quorum/internal/grouprules"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/wire"
 )
 
@@ -38,7 +38,7 @@ type request struct {
 	// handshakeRetries counts how often the server has refused the request because of an unexpected run_id or lost data.
 	handshakeRetries uint8
 	// history records the executions whose results did not count.
-	history terms.History
+	history grouprules.History
 	// guardClient is a copy of Pipe.guardClient from when the request was queued.
 	guardClient wire.GuardClient
 	// limit is the server time, in microseconds, after which the script rejects the operation as late; 0 means no limit.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/quorum"
-	"github.com/quorumlock/quorumlock/quorum/internal/terms"
+	"github.com/quorumlock/quorumlock/quorum/internal/grouprules"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/explain"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/lua"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/wire"
@@ -19,11 +19,11 @@ import (
 // handshake calls term.lua on cn, the new connection of l, before the restart guard's handshake. That starts the quarantine if a
 // term has begun, and gives l the check with which its first batch is compared.
 func (g *group) handshake(ctx context.Context, p *Pipe, l *link, cn *redis.Conn) error {
-	err := p.Source.Accept(ctx, cn, l.target, func() (terms.Check, error) {
+	err := p.Source.Accept(ctx, cn, l.target, func() (grouprules.Check, error) {
 		replicas, isObserver := wire.TermArguments(g.replicas, p.guardClient.Observer)
 		reply, err := wire.RunScript(ctx, cn, lua.Term, p.Keys.MetaKey, replicas, isObserver)
 		if err != nil {
-			return terms.Check{}, explain.TermHandshake(ctx, cn, p.Keys.MetaKey, err)
+			return grouprules.Check{}, explain.TermHandshake(ctx, cn, p.Keys.MetaKey, err)
 		}
 		check, err := reply.Check()
 		if err == nil {
@@ -43,9 +43,9 @@ func (g *group) handshake(ctx context.Context, p *Pipe, l *link, cn *redis.Conn)
 }
 
 // noteTerm records a reply of term.lua on l. The caller holds mu, unless l is still being opened.
-func (p *Pipe) noteTerm(l *link, t terms.Check) {
+func (p *Pipe) noteTerm(l *link, t grouprules.Check) {
 	if t.Term != l.term.Term {
-		l.replicaProbeIsNew = t.Avoidable && !p.guardClient.Observer
+		l.canaryIsNew = t.Avoidable && !p.guardClient.Observer
 		if l.state != nil {
 			state := *l.state // earlier answers refer to the original
 			state.Term, l.state = t.Term, &state

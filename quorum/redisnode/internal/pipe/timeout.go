@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/quorum"
-	"github.com/quorumlock/quorumlock/quorum/internal/terms"
+	"github.com/quorumlock/quorumlock/quorum/internal/grouprules"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/dial"
 )
 
@@ -169,9 +169,9 @@ func (t timeouts) describe(cause timeoutCause) error {
 	case cause.sent && t.lagging:
 		return fmt.Errorf("%w: the reply was not read in time: %w", quorum.ErrBusy, context.DeadlineExceeded)
 	case !t.lagging && cause.replicas:
-		return fmt.Errorf("%w: %w", &terms.ReplicasError{Problem: terms.TooFewConfirmed, Want: l.term.Needed}, context.DeadlineExceeded)
+		return fmt.Errorf("%w: %w", &grouprules.ReplicasError{Problem: grouprules.TooFewConfirmed, Want: l.term.Needed}, context.DeadlineExceeded)
 	case !t.lagging && t.blocked > slowReplicas:
-		return fmt.Errorf("%w: %w", terms.ErrNoTimeLeft, context.DeadlineExceeded)
+		return fmt.Errorf("%w: %w", grouprules.ErrNoTimeLeft, context.DeadlineExceeded)
 	case cause.sent:
 		return fmt.Errorf("no reply: %w", context.DeadlineExceeded)
 	case l == nil:
@@ -196,5 +196,5 @@ func (p *Pipe) blockedFor(now time.Time) (longest time.Duration) {
 // only if they have had about all the time that r allows them, or have failed the latest confirmation too. A request can run out
 // of time much sooner: in the queue, after a resend, or when the context of Ask ends. The caller holds mu.
 func (p *Pipe) blamesReplicas(r *request, blocked time.Duration) bool {
-	return blocked >= terms.WaitFor(r.timeout)*9/10 || blocked > slowReplicas && !p.health.unconfirmedAt.IsZero()
+	return blocked >= grouprules.WaitFor(r.timeout)*9/10 || blocked > slowReplicas && !p.health.unconfirmedAt.IsZero()
 }

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/internal/advice"
-	"github.com/quorumlock/quorumlock/quorum/internal/terms"
+	"github.com/quorumlock/quorumlock/quorum/internal/grouprules"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
@@ -29,8 +29,8 @@ func TestGroup_WarnsOnceOfLastingHiddenReplicas(t *testing.T) {
 			p.mu.Lock()
 			for _, duplicates := range tc.duplicates {
 				l.heard = l.heard.Add(4 * time.Second)
-				check := &terms.Confirmation{After: terms.Check{Needed: 1, Online: 1, Members: 1, Duplicates: duplicates}}
-				g.confirmed(p, l, &batch{plan: terms.Plan{ChecksTerm: true}}, check)
+				check := &grouprules.Confirmation{After: grouprules.Check{Needed: 1, Online: 1, Members: 1, Duplicates: duplicates}}
+				g.confirmed(p, l, &batch{plan: grouprules.Plan{ChecksTerm: true}}, check)
 			}
 			p.mu.Unlock()
 			testkit.Must(t, p.work.Wait()) // waits for the warnings

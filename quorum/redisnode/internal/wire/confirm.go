@@ -4,7 +4,7 @@ import (
 	"strconv"
 
 	"github.com/quorumlock/quorumlock/quorum"
-	"github.com/quorumlock/quorumlock/quorum/internal/terms"
+	"github.com/quorumlock/quorumlock/quorum/internal/grouprules"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/lua"
 )
 
@@ -17,7 +17,7 @@ func TermArguments(declared int, observer bool) (replicas, isObserver string) {
 }
 
 // AppendConfirmation appends the commands of plan to the batch that was just encoded, and returns all of them.
-func (e *Encoder) AppendConfirmation(plan terms.Plan, declared int, observer, bySource bool) []byte {
+func (e *Encoder) AppendConfirmation(plan grouprules.Plan, declared int, observer, bySource bool) []byte {
 	if plan.Replicas > 0 {
 		e.appendCommand("EVAL", lua.DummyWrite, "1", e.Keys.MetaKey)
 		e.appendCommand("WAIT", strconv.Itoa(plan.Replicas), strconv.FormatInt(Milliseconds(plan.Timeout), 10))
@@ -31,7 +31,7 @@ func (e *Encoder) AppendConfirmation(plan terms.Plan, declared int, observer, by
 }
 
 // ReadConfirmation reads the replies to the commands of plan into d.Reply. They follow the reply to the batch.
-func (d *Decoder) ReadConfirmation(plan terms.Plan) (err error) {
+func (d *Decoder) ReadConfirmation(plan grouprules.Plan) (err error) {
 	c := &d.Reply.Confirmation
 	if plan.Replicas > 0 {
 		var writeErr error
@@ -67,7 +67,7 @@ func (d *Decoder) count() (n int, refusal, err error) {
 }
 
 // term reads a reply of term.lua.
-func (d *Decoder) term() (t terms.Check, refusal, err error) {
+func (d *Decoder) term() (t grouprules.Check, refusal, err error) {
 	what, text, err := d.Begin()
 	switch {
 	case err != nil:
@@ -101,12 +101,12 @@ const (
 )
 
 // Check converts a reply of term.lua.
-func (r StateReply) Check() (terms.Check, error) {
+func (r StateReply) Check() (grouprules.Check, error) {
 	n := r.numbers
 	if len(n) != termNumbers || r.id == "" {
-		return terms.Check{}, malformed("not a term")
+		return grouprules.Check{}, malformed("not a term")
 	}
-	return terms.Check{
+	return grouprules.Check{
 		Term: quorum.Term{
 			ID: r.id, Cause: quorum.TermCause(n[termCause]), Pending: quorum.TermCause(n[termPending]), Avoidable: n[termAvoidable] == 1,
 			Repeats: int(n[termRepeats]), RestartedBy: quorum.TermCause(n[termLatest]),

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/quorum"
+	"github.com/quorumlock/quorumlock/quorum/internal/grouprules"
 	"github.com/quorumlock/quorumlock/quorum/internal/needs"
-	"github.com/quorumlock/quorumlock/quorum/internal/terms"
 )
 
 // A Result is the script's reply to one operation: a number, a TTL with the value of another holder, or an error.
@@ -41,7 +41,7 @@ type Reply struct {
 	// Guard is set instead of Results and Time if the batch was a call of guard.lua.
 	Guard StateReply
 	// Confirmation holds the replies that follow the batch on a replicated group.
-	Confirmation terms.Confirmation
+	Confirmation grouprules.Confirmation
 }
 
 // A Decoder reads replies to batches. After an error the connection is unusable.
@@ -264,20 +264,20 @@ const (
 )
 
 // Kind says whether the script has executed the operation.
-func (r Result) Kind() terms.Result {
+func (r Result) Kind() grouprules.Result {
 	switch {
 	case r.what == '-':
-		return terms.Errored
+		return grouprules.Errored
 	case r.what == quarantinedSince || r.what == ':' && r.number == replyLate:
-		return terms.Refused
+		return grouprules.Refused
 	}
-	return terms.Executed
+	return grouprules.Executed
 }
 
 // HasRun reports whether the operation may have changed its key, because the script has not refused it.
-func (r Result) HasRun() bool { return r.Kind() == terms.Executed && !r.IsUnknownServer() }
+func (r Result) HasRun() bool { return r.Kind() == grouprules.Executed && !r.IsUnknownServer() }
 
-// ErrorText returns the server's error, if the result's Kind is terms.Errored.
+// ErrorText returns the server's error, if the result's Kind is grouprules.Errored.
 func (r Result) ErrorText() string { return r.holder }
 
 // IsUnknownServer reports whether the server has refused a vote because it has restarted or lost its data since the handshake.

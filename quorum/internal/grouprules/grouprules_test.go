@@ -1,4 +1,4 @@
-package terms
+package grouprules
 
 import (
 	"errors"
@@ -45,9 +45,9 @@ func TestPlan_ConfirmsWhatCallersRelyOn(t *testing.T) {
 			t.Errorf("%s: the plan is %+v, want %+v", name, got, tc.want)
 		}
 	}
-	want := Plan{ChecksTerm: true, Needed: 2, Replicas: 3, Timeout: 50 * ms, ForReplicaProbe: true}
-	if got := waits(time.Second).WithReplicaProbe(Check{Needed: 2, Working: 3}); got != want {
-		t.Errorf("after a probe, the plan is %+v, want %+v", got, want)
+	want := Plan{ChecksTerm: true, Needed: 2, Replicas: 3, Timeout: 50 * ms, ForCanary: true}
+	if got := waits(time.Second).WithCanary(Check{Needed: 2, Working: 3}); got != want {
+		t.Errorf("after a canary, the plan is %+v, want %+v", got, want)
 	}
 }
 
@@ -68,18 +68,18 @@ func TestJudge_CountsOnlyConfirmedBatchesOfOneTerm(t *testing.T) {
 		change         func(b *batch)
 		grant, renewal string
 	}{
-		"confirmed in one term":          {func(*batch) {}, "counts", "counts"},
-		"one acknowledgement too few":    {func(b *batch) { b.Acknowledged = 1 }, "fails", "fails"},
-		"too few in the time of a probe": {func(b *batch) { b.Acknowledged, b.ForReplicaProbe = 1, true }, "resent", "resent"},
-		"WAIT has failed":                {func(b *batch) { b.WaitErr = errors.New("NOPERM") }, "fails", "fails"},
-		"the term check has failed":      {func(b *batch) { b.CheckErr = errors.New("READONLY") }, "fails", "fails"},
-		"term.lua was not cached":        {func(b *batch) { b.CheckErr = errors.New("NOSCRIPT no") }, "resent", "resent"},
-		"another term":                   {func(b *batch) { b.After.ID = "other" }, "resent", "resent"},
-		"more replicas than declared":    {func(b *batch) { b.After.Members = 4 }, "fails", "fails"},
-		"replicas have left since":       {func(b *batch) { b.After.Online = 1 }, "fails", "fails"},
-		"a term is pending":              {func(b *batch) { b.After.Pending = quorum.TermReconnection }, "resent", "counts"},
-		"a term was pending":             {func(b *batch) { b.before.Pending = quorum.TermReconnection }, "resent", "counts"},
-		"pending and unconfirmed":        {func(b *batch) { b.After.Pending, b.Acknowledged = quorum.TermReconnection, 1 }, "fails", "fails"},
+		"confirmed in one term":           {func(*batch) {}, "counts", "counts"},
+		"one acknowledgement too few":     {func(b *batch) { b.Acknowledged = 1 }, "fails", "fails"},
+		"too few in the time of a canary": {func(b *batch) { b.Acknowledged, b.ForCanary = 1, true }, "resent", "resent"},
+		"WAIT has failed":                 {func(b *batch) { b.WaitErr = errors.New("NOPERM") }, "fails", "fails"},
+		"the term check has failed":       {func(b *batch) { b.CheckErr = errors.New("READONLY") }, "fails", "fails"},
+		"term.lua was not cached":         {func(b *batch) { b.CheckErr = errors.New("NOSCRIPT no") }, "resent", "resent"},
+		"another term":                    {func(b *batch) { b.After.ID = "other" }, "resent", "resent"},
+		"more replicas than declared":     {func(b *batch) { b.After.Members = 4 }, "fails", "fails"},
+		"replicas have left since":        {func(b *batch) { b.After.Online = 1 }, "fails", "fails"},
+		"a term is pending":               {func(b *batch) { b.After.Pending = quorum.TermReconnection }, "resent", "counts"},
+		"a term was pending":              {func(b *batch) { b.before.Pending = quorum.TermReconnection }, "resent", "counts"},
+		"pending and unconfirmed":         {func(b *batch) { b.After.Pending, b.Acknowledged = quorum.TermReconnection, 1 }, "fails", "fails"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			check := Check{Term: quorum.Term{ID: "term"}, Needed: 2, Online: 3, Members: 3, Working: 3}

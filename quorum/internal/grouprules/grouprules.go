@@ -1,4 +1,4 @@
-// Package terms decides whether the answers of a replicated group count. It does no I/O, and has no state and no clock.
+// Package grouprules decides whether the answers of a replicated group count. It does no I/O, and has no state and no clock.
 //
 // A group is a primary with up to R declared replicas. A term is a period in which one primary has had an unbroken history with a
 // majority of the group. The script term.lua detects the end of a term, and starts a quarantine. A batch of operations whose
@@ -10,7 +10,7 @@
 //
 // A [Plan] says which of these commands a batch needs. [Judge] turns their replies into the [Outcome] of the batch, and
 // [Outcome.Apply] says what that means for each operation. Package quorum/termmodel checks these rules exhaustively.
-package terms
+package grouprules
 
 import (
 	"cmp"
@@ -40,7 +40,7 @@ type Check struct {
 // have their batches confirmed. term.lua reports the same number, or 0 for the promoted replica of a pair.
 func Needed(declared int) int { return quorum.Majority(declared+1) - 1 }
 
-// IsPending reports whether a new term is due, or may be. For a client that takes locks, that means an unverified probe.
+// IsPending reports whether a new term is due, or may be. For a client that takes locks, that means an unverified canary.
 func (c Check) IsPending() bool { return c.Pending != quorum.NoTermCause }
 
 // LacksReplicas reports whether too few replicas are online to confirm a batch.
@@ -80,10 +80,10 @@ const (
 	maxWait = quorum.MaxTimeout * 4 / 5
 	// minWait is the least time that WAIT gets. A caller whose own time is nearly up says nothing about the replicas.
 	minWait = 50 * time.Millisecond
-	// replicaProbeWait bounds the one WAIT for all working replicas that follows a probe. If one of them has just died, renewals are
+	// canaryWait bounds the one WAIT for all working replicas that follows a canary. If one of them has just died, renewals are
 	// delayed by that time.
-	replicaProbeWait = 50 * time.Millisecond
-	// maxRetries limits how often an operation is sent again because the term has changed or is pending. A probe takes two.
+	canaryWait = 50 * time.Millisecond
+	// maxRetries limits how often an operation is sent again because the term has changed or is pending. A canary takes two.
 	maxRetries = 3
 )
 
@@ -98,8 +98,8 @@ type Plan struct {
 	// Replicas and Timeout are the arguments of WAIT. If Replicas is 0, the dummy write and WAIT are left out.
 	Replicas int
 	Timeout  time.Duration
-	// ForReplicaProbe is true if WAIT has the arguments that suit a new probe.
-	ForReplicaProbe bool
+	// ForCanary is true if WAIT has the arguments that suit a new canary.
+	ForCanary bool
 }
 
 // With returns the plan for a batch that also has op. before is the connection's latest check.
@@ -117,10 +117,10 @@ func (p Plan) With(op *quorum.Op, timeout time.Duration, before Check) Plan {
 	return p
 }
 
-// WithReplicaProbe returns the plan for the first batch after term.lua has written a probe. Only old links verify the probe, and a new
+// WithCanary returns the plan for the first batch after term.lua has written a canary. Only old links verify the canary, and a new
 // link may acknowledge first. So that batch waits for all replicas, but briefly. The number that it needs stays the same.
-func (p Plan) WithReplicaProbe(before Check) Plan {
-	p.ForReplicaProbe, p.Replicas, p.Timeout = true, max(before.Working, before.Needed), replicaProbeWait
+func (p Plan) WithCanary(before Check) Plan {
+	p.ForCanary, p.Replicas, p.Timeout = true, max(before.Working, before.Needed), canaryWait
 	return p
 }
 
@@ -175,7 +175,7 @@ func Judge(p Plan, before Check, c *Confirmation, declared int) Outcome {
 		return Outcome{Retry: true}
 	case c.WaitErr != nil:
 		return Outcome{Err: c.WaitErr}
-	case c.Acknowledged < p.Needed && p.ForReplicaProbe:
+	case c.Acknowledged < p.Needed && p.ForCanary:
 		return Outcome{Retry: true} // the replicas have not had the usual time
 	case c.Acknowledged < p.Needed:
 		return Outcome{Err: &ReplicasError{Problem: TooFewConfirmed, Want: p.Needed}}

@@ -1,7 +1,7 @@
-// Package locate finds the server to which a node connects: a fixed address, or the primary that Sentinels or the servers of a
+// Package upstream finds the server to which a node connects: a fixed address, or the primary that Sentinels or the servers of a
 // Cluster name. It asks those servers, checks that a connection leads to the node's own installation, and follows a failover.
 // Package lookup has the rules by which their replies are weighed.
-package locate
+package upstream
 
 import (
 	"context"
@@ -12,7 +12,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/clock"
-	"github.com/quorumlock/quorumlock/quorum/internal/terms"
+	"github.com/quorumlock/quorumlock/quorum/internal/grouprules"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/conn"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/dial"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/explain"
@@ -84,7 +84,7 @@ func checkMembership(ctx context.Context, cn *redis.Conn, f *lookup.Finder) erro
 // Accept calls checkTerm, which runs term.lua on cn, and returns an error unless the server at target will do as the primary. A
 // server that lacks replicas is accepted only if it is the best candidate and no other is left. The node then reports the missing
 // replicas, and notices their return.
-func (s *Source) Accept(ctx context.Context, cn *redis.Conn, target *lookup.Candidate, checkTerm func() (terms.Check, error)) error {
+func (s *Source) Accept(ctx context.Context, cn *redis.Conn, target *lookup.Candidate, checkTerm func() (grouprules.Check, error)) error {
 	var runID string
 	if s.finder != nil && !s.onCluster { // Identify recognizes a Cluster's servers without their run_id
 		var err error
