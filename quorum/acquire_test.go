@@ -46,6 +46,25 @@ func TestAcquire_WritesKeyToEveryNode(t *testing.T) {
 	})
 }
 
+// A node has sent an acquire again on a new connection. The first copy reaches the server after the release, but before its deadline.
+func TestAcquire_ReleaseAlsoRemovesLateFirstCopyOfResentRequest(t *testing.T) {
+	onFleet(t, 1, func(t *testing.T, f *fleet) {
+		var first quorum.Op
+		f.reply(1, func(op quorum.Op, ask func() quorum.Answer) quorum.Answer {
+			ans := ask()
+			if op.Kind == quorum.Acquire {
+				first, ans.Resent = op, true
+			}
+			return ans
+		})
+		f.release(f.acquire("a"))
+		f.sleepUntil(time.Duration(first.NotAfter) - ms)
+		f.nodes[0].Put(first.Key, first.Value, first.TTL)
+		time.Sleep(100 * ms)
+		f.wantValues("-", "after the deadline of the first copy")
+	})
+}
+
 // Acquire returns as soon as a quorum has voted. Validity counts from when the request was sent, not from the replies.
 func TestAcquire_ReturnsOnceQuorumHasVoted(t *testing.T) {
 	steps := func(f *fleet) {

@@ -4,9 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
+	"runtime"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
+
+	"github.com/alicebob/miniredis/v2"
+	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/internal/conntest"
@@ -80,7 +86,7 @@ func (n *relayedNode) awaitRecovery() {
 
 // Every kind of connection that a Dialer may return meets every event.
 func TestConnections_EveryKindSurvivesEveryEvent(t *testing.T) {
-	t.Parallel()
+	// Not parallel: the cells would take the CPU time of tests that are sensitive to it.
 	var cells sync.WaitGroup // the cells mostly sleep, so run more of them at once than t.Parallel would
 	for event, test := range map[string]func(*relayedNode){
 		"idle close":                     idleClose,
@@ -191,7 +197,7 @@ func concurrentCallers(n *relayedNode) {
 func toolOnFrozenServer(n *relayedNode) {
 	const timeout = 200 * time.Millisecond
 	n.relay.Freeze()
-	defer time.AfterFunc(time.Minute, n.relay.Thaw).Stop() // turns a hang into a failure
+	defer time.AfterFunc(2*patience, n.relay.Thaw).Stop() // turns a hang into a failure
 	ctx, cancel := context.WithTimeout(n.Context(), timeout)
 	defer cancel()
 	n.within(2*timeout, "Examine", func() {
@@ -215,6 +221,34 @@ func subscriptionOnStuckServer(n *relayedNode) {
 	testkit.Eventually(n, "the subscriber has reconnected", func() bool { return n.relay.Connections() > before })
 	n.relay.Thaw()
 	<-listening
+}
+
+// On a net.Pipe, miniredis reads no command while it writes a reply. The reader of announcements must therefore not wait for the
+// goroutine that sends the commands.
+func TestAnnouncements_ManySubscriptionsDoNotDeadlockWithoutBuffer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		server := miniredis.NewMiniRedis()
+		defer server.Close()
+		node, err := redisnode.New(&redis.Options{
+			Addr: "miniredis", Dialer: func(context.Context, string, string) (net.Conn, error) { return server.Dial() },
+		}, clock.Process())
+		testkit.Must(t, err)
+		defer node.Close()
+		var listening sync.WaitGroup
+		began := time.Now()
+		for i := range 1000 {
+			listening.Add(1)
+			done := sync.OnceFunc(listening.Done)
+			defer node.Announcements(fmt.Sprint("key", i), "", func(quorum.Announcement) { done() })()
+			if i%20 == 0 {
+				synctest.Wait()
+			}
+			runtime.Gosched()
+		}
+		if listening.Wait(); time.Since(began) > 0 {
+			t.Errorf("subscribing took %v, want no wait for a timeout", time.Since(began))
+		}
+	})
 }
 
 // What happens to a request on a dead connection does not depend on the kind, so these cases use one that allows virtual time.

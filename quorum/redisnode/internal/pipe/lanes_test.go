@@ -2,9 +2,11 @@ package pipe
 
 import (
 	"cmp"
+	"context"
 	"slices"
 	"strconv"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/quorumlock/quorumlock/quorum"
@@ -87,6 +89,22 @@ func TestChooseConnection_KeepsOrderOfEachKey(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestRunsAlone_IsTrueForAskButNotForSend(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := &Pipe{writing: true} // the requests stay in the outbox
+		op := quorum.Op{Kind: quorum.Inspect, Key: "key"}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+		defer cancel()
+		p.Send(op, time.Now().Add(time.Hour), nil)
+		defer p.timer.Stop()
+		go p.Ask(ctx, []quorum.Op{op})
+		synctest.Wait()
+		if sent, asked := p.box.waiting[0].runsAlone(), p.box.waiting[1].runsAlone(); sent || !asked {
+			t.Errorf("runsAlone() = %t for Send and %t for Ask, want false and true", sent, asked)
+		}
+	})
 }
 
 func TestChooseConnection_ClosesUnusableLane(t *testing.T) {

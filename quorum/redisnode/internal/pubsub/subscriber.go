@@ -43,7 +43,7 @@ type Owner interface {
 // open for a while (linger) after the last listener has stopped.
 type Subscriber struct {
 	owner Owner
-	// wake signals that a new listener may need a subscription. Its capacity is 1.
+	// wake signals that a new listener may need a subscription, or that one has been confirmed. Its capacity is 1.
 	wake chan struct{}
 
 	// deliverMu is held while announcements are delivered, which keeps them in order. Lock it before mu.
@@ -139,7 +139,7 @@ func (s *Subscriber) listenOnce(ctx context.Context) (confirmed bool) {
 	if err != nil {
 		return false
 	}
-	c := &subscriberConn{Subscriber: s, link: l, isOutdated: isOutdated, frames: make(chan []string), began: time.Now()}
+	c := &subscriberConn{Subscriber: s, link: l, isOutdated: isOutdated, ended: make(chan struct{}), began: time.Now()}
 	var reader errgroup.Group
 	reader.Go(c.read)
 	c.run()
@@ -149,27 +149,28 @@ func (s *Subscriber) listenOnce(ctx context.Context) (confirmed bool) {
 }
 
 // A subscriberConn is one connection of a subscriber. The goroutine in read delivers announcements. The goroutine in run
-// subscribes, unsubscribes and sends pings.
+// subscribes, unsubscribes and sends pings. read never waits for run: on a connection without a buffer, a write can block until the
+// server's replies have been read.
 type subscriberConn struct {
 	*Subscriber
 	link       *conn.Conn
 	isOutdated func() bool
-	// frames carries command replies from the goroutine in read to the goroutine in run. It is closed when read returns.
-	frames chan []string
+	// ended is closed when read returns.
+	ended chan struct{}
 	// heard is when the server last sent anything, in nanoseconds after began.
 	heard atomic.Int64
 	began time.Time
+	out   wire.Encoder
 
-	// pendingSince is when the oldest unanswered command was sent, or zero if no reply is pending.
+	// pendingSince is when the oldest unanswered command was sent, or zero if no reply is pending. mu guards it and confirmed.
 	pendingSince time.Time
 	confirmed    bool
-	out          wire.Encoder
 }
 
-// read delivers announcements and passes other messages to run, until the connection ends or the server returns an
+// read delivers announcements and records replies, until the connection ends or the server returns an
 // error.
 func (c *subscriberConn) read() error {
-	defer close(c.frames)
+	defer close(c.ended)
 	d := wire.NewDecoder(c.link.Socket)
 	for {
 		words, err := d.Words()
@@ -179,12 +180,8 @@ func (c *subscriberConn) read() error {
 		c.heard.Store(int64(time.Since(c.began)))
 		if len(words) == 3 && words[0] == "message" {
 			c.update(func() []delivery { return c.subscriptions.message(words[1], words[2]) })
-			continue
-		}
-		select {
-		case c.frames <- words:
-		case <-c.link.Gone:
-			return nil
+		} else {
+			c.handleReply(words)
 		}
 	}
 }
@@ -199,11 +196,8 @@ func (c *subscriberConn) run() {
 			return
 		}
 		select {
-		case words, more := <-c.frames:
-			if !more {
-				return
-			}
-			c.handleReply(words)
+		case <-c.ended:
+			return
 		case <-c.wake:
 		case <-timer.C:
 			next, err := c.checkConnection(time.Now())
@@ -234,26 +228,29 @@ func (c *subscriberConn) syncSubscriptions(now time.Time) (wanted bool, err erro
 
 // handleReply handles the reply to a command.
 func (c *subscriberConn) handleReply(words []string) {
-	c.pendingSince = time.Time{}
-	if len(words) != 3 || words[0] != "subscribe" {
-		return // a reply to PING or UNSUBSCRIBE
-	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.subscriptions.confirm(words[1])
-	c.confirmed = true
+	c.pendingSince = time.Time{}
+	if len(words) == 3 && words[0] == "subscribe" { // not a reply to PING or UNSUBSCRIBE
+		c.subscriptions.confirm(words[1])
+		c.confirmed = true
+	}
+	c.signal()
 }
 
 // checkConnection returns an error if the connection is dead or has to be replaced. It sends a PING if the server has been
 // quiet for pingAfter. next is the time until the next check.
 func (c *subscriberConn) checkConnection(now time.Time) (next time.Duration, err error) {
+	c.mu.Lock()
+	since := c.pendingSince
+	c.mu.Unlock()
 	switch {
 	case c.link.TooOld(now) || c.isOutdated():
 		return 0, errConnExpired
-	case !c.pendingSince.IsZero() && now.Sub(c.pendingSince) >= replyTimeout:
+	case !since.IsZero() && now.Sub(since) >= replyTimeout:
 		return 0, errSilent
-	case !c.pendingSince.IsZero():
-		return c.pendingSince.Add(replyTimeout).Sub(now), nil
+	case !since.IsZero():
+		return since.Add(replyTimeout).Sub(now), nil
 	}
 	if quiet := now.Sub(c.began) - time.Duration(c.heard.Load()); quiet < pingAfter {
 		return pingAfter - quiet, nil
@@ -268,9 +265,11 @@ var (
 
 // send writes a command, and records that a reply is pending.
 func (c *subscriberConn) send(now time.Time, name string, args ...string) error {
+	c.mu.Lock()
 	if c.pendingSince.IsZero() {
 		c.pendingSince = now
 	}
+	c.mu.Unlock()
 	_, err := c.link.Socket.WriteBy(now.Add(replyTimeout), c.out.Command(name, args))
 	return err
 }
