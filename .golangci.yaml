@@ -74,7 +74,7 @@ linters:
             - pkg: github.com/onsi
               desc: assertion libraries end up in the go.sum of everyone who imports the package; use testing
         testing-stays-out-of-programs:
-          files: ["!$test", "!**/quorum/quorumtest/*.go", "!**/quorum/quorumtest/testkit/*.go", "!**/redlock/fence/fencetest/*.go", "!**/redlock/redlocktest/*.go", "!**/redlock/internal/layer/layertest/*.go", "!**/redlock/internal/locktest/*.go", "!**/redlock/internal/redisscript/scripttest/*.go", "!**/cmd/redlock/internal/clitest/*.go", "!**/internal/checks/checkouttest/*.go", "!**/examples/internal/ticktrial/*.go", "!**/internal/doctest/*.go", "!**/internal/sim/exceptions/*.go", "!**/internal/sim/seeds/*.go"]
+          files: ["!$test", "!**/quorum/quorumtest/*.go", "!**/quorum/quorumtest/testkit/*.go", "!**/redlock/fence/fencetest/*.go", "!**/redlock/redlocktest/*.go", "!**/redlock/internal/layer/layertest/*.go", "!**/redlock/internal/locktest/*.go", "!**/redlock/internal/redisscript/scripttest/*.go", "!**/cmd/redlock/internal/clitest/*.go", "!**/internal/checks/checkouttest/*.go", "!**/examples/internal/ticktrial/*.go", "!**/internal/conntest/*.go", "!**/internal/doctest/*.go", "!**/internal/sim/exceptions/*.go", "!**/internal/sim/seeds/*.go"]
           deny:
             - pkg: testing
               desc: it adds flags to every program; only packages that are for tests alone may

@@ -48,7 +48,7 @@ func TestAcquire_WritesKeyToEveryNode(t *testing.T) {
 
 // A node has sent an acquire again on a new connection. The first copy reaches the server after the release, but before its deadline.
 func TestAcquire_ReleaseAlsoRemovesLateFirstCopyOfResentRequest(t *testing.T) {
-	onFleet(t, 1, func(t *testing.T, f *fleet) {
+	onFleet(t, 1, func(_ *testing.T, f *fleet) {
 		var first quorum.Op
 		f.reply(1, func(op quorum.Op, ask func() quorum.Answer) quorum.Answer {
 			ans := ask()

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"runtime"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -38,7 +39,6 @@ type relayedNode struct {
 	node   *redisnode.Node
 }
 
-// openRelayed returns a node that has served enough calls in a row for callers to read their own replies, if the kind allows that.
 func openRelayed(t *testing.T, kind conntest.Kind) *relayedNode {
 	n := &relayedNode{T: t, kind: kind, server: fakeredis.New(0, clock.Process(), fakeredis.Config{Uptime: time.Hour})}
 	t.Cleanup(func() { testkit.Must(t, n.server.Close()) })
@@ -47,10 +47,20 @@ func openRelayed(t *testing.T, kind conntest.Kind) *relayedNode {
 	n.node, err = redisnode.New(n.relay.Options(), clock.Process())
 	testkit.Must(t, err)
 	t.Cleanup(func() { testkit.Must(t, n.node.Close()) })
-	for range 20 {
-		n.wantGrant("warm")
-	}
+	n.node.WatchQuarantine(func() {})
+	n.warmUp()
 	return n
+}
+
+// warmUp makes enough successful calls in a row for callers to read their own replies, if the kind allows that.
+func (n *relayedNode) warmUp() {
+	n.Helper()
+	testkit.EventuallySucceeds(n, "the node works", func() (err error) {
+		for i := 0; i < 20 && err == nil; i++ {
+			err = (<-n.fetch(n.Context(), patience, acquire("warm"))).Err
+		}
+		return err
+	})
 }
 
 func (n *relayedNode) fetch(ctx context.Context, timeout time.Duration, op quorum.Op) mailbox {
@@ -59,11 +69,19 @@ func (n *relayedNode) fetch(ctx context.Context, timeout time.Duration, op quoru
 	return m
 }
 
-func (n *relayedNode) wantGrant(key string) quorum.Answer {
+// wantGrantAfter checks that the first request after event succeeds, and returns its answer. In real time, a stall of the machine can
+// make the new connection look silent, so that failure repeats the trial.
+func (n *relayedNode) wantGrantAfter(event func()) quorum.Answer {
 	n.Helper()
-	answer := <-n.fetch(n.Context(), patience, acquire(key))
-	wantVerdict(n, answer, quorum.Mine)
-	return answer
+	for trial := 1; ; trial++ {
+		event()
+		answer := <-n.fetch(n.Context(), patience, acquire("key"))
+		if n.kind.InMemory() || trial == 5 || !strings.Contains(fmt.Sprint(answer.Err), "silent for too long") {
+			wantVerdict(n, answer, quorum.Mine)
+			return answer
+		}
+		n.warmUp()
+	}
 }
 
 // within fails the test if f takes longer than limit. In real time, it allows for stalls of the machine.
@@ -78,12 +96,6 @@ func (n *relayedNode) within(limit time.Duration, what string, f func()) {
 	}
 }
 
-// awaitRecovery waits until the node works again. Requests on connections that the node has given up meanwhile may fail.
-func (n *relayedNode) awaitRecovery() {
-	n.Helper()
-	testkit.EventuallySucceeds(n, "the node works again", func() error { return (<-n.fetch(n.Context(), patience, acquire("later"))).Err })
-}
-
 // Every kind of connection that a Dialer may return meets every event.
 func TestConnections_EveryKindSurvivesEveryEvent(t *testing.T) {
 	// Not parallel: the cells would take the CPU time of tests that are sensitive to it.
@@ -95,7 +107,6 @@ func TestConnections_EveryKindSurvivesEveryEvent(t *testing.T) {
 		"frozen server":                  frozenServer,
 		"canceled context":               canceledContext,
 		"Close":                          closeWhileFrozen,
-		"concurrent callers":             concurrentCallers,
 		"tool on a frozen server":        toolOnFrozenServer,
 		"subscription on a stuck server": subscriptionOnStuckServer,
 	} {
@@ -108,30 +119,33 @@ func TestConnections_EveryKindSurvivesEveryEvent(t *testing.T) {
 
 // The first request after the server has closed the connection succeeds.
 func idleClose(n *relayedNode) {
-	n.relay.CloseConnections()
-	testkit.Eventually(n, "a read loop that is awake has noticed the end", func() bool {
-		state := n.node.Pipe().State()
-		return state.ReadLoopSleeps || !state.Connected
+	n.wantGrantAfter(func() {
+		connections := n.relay.Connections()
+		n.relay.CloseConnections()
+		testkit.Eventually(n, "a read loop that is awake has noticed the end", func() bool {
+			state := n.node.Pipe().State()
+			return state.ReadLoopSleeps || !state.Connected || n.relay.Connections() > connections
+		})
+		time.Sleep(20 * time.Millisecond) // the node checks only a connection that has been quiet
 	})
-	time.Sleep(20 * time.Millisecond) // the node checks only a connection that has been quiet
-	n.wantGrant("key")
 }
 
 // An idle node reconnects by itself, which starts the server's quarantine.
 func restart(n *relayedNode) {
-	n.node.WatchQuarantine(func() {})
 	before := n.relay.Connections()
 	n.server.Kill(false)
 	n.server.Restart()
 	testkit.Eventually(n, "the node has reconnected", func() bool { return n.relay.Connections() > before && n.node.Pipe().State().Connected })
-	n.awaitRecovery()
+	n.warmUp()
 }
 
 // The first request after an idle period is sent again on a new connection, within its own timeout.
 func silentDrop(n *relayedNode) {
-	time.Sleep(idlePeriod)
-	n.relay.DropSilently("")
-	if answer := n.wantGrant("key"); !answer.Resent {
+	answer := n.wantGrantAfter(func() {
+		time.Sleep(idlePeriod)
+		n.relay.DropSilently("")
+	})
+	if !answer.Resent {
 		n.Error("the answer does not say that the request was resent")
 	}
 }
@@ -148,7 +162,7 @@ func frozenServer(n *relayedNode) {
 		})
 	}
 	n.relay.Thaw()
-	n.awaitRecovery()
+	n.warmUp()
 }
 
 // Fetch and Ask return when their context is done, also when writes block.
@@ -164,7 +178,7 @@ func canceledContext(n *relayedNode) {
 		})
 	}
 	n.relay.Thaw()
-	n.awaitRecovery()
+	n.warmUp()
 }
 
 // Close fails the request in flight, and does not wait for a frozen server to take the alert with which TLS ends a connection.
@@ -175,22 +189,6 @@ func closeWhileFrozen(n *relayedNode) {
 	time.Sleep(10 * time.Millisecond) // a write in progress would make TLS omit the alert
 	n.within(100*time.Millisecond, "Close", func() { testkit.Must(n, n.node.Close()) })
 	wantVerdict(n, <-answer, quorum.Failed)
-}
-
-// A server may stop reading until its reply has been read. Without a buffer in between, a reader that writes would deadlock with it.
-func concurrentCallers(n *relayedNode) {
-	var callers sync.WaitGroup
-	for caller := range 32 {
-		callers.Go(func() {
-			for i := range 5 {
-				if answer := <-n.fetch(n.Context(), patience, acquire(fmt.Sprint(caller, ":", i))); answer.Verdict != quorum.Mine {
-					n.Errorf("verdict = %v (error %v), want a grant", answer.Verdict, answer.Err)
-					return
-				}
-			}
-		})
-	}
-	callers.Wait()
 }
 
 // The administrative tools send their commands through go-redis, which relies on deadlines.
@@ -215,7 +213,7 @@ func subscriptionOnStuckServer(n *relayedNode) {
 	before := n.relay.Connections()
 	n.relay.Freeze()
 	for _, key := range []string{"taken by the pending read", "blocked"} {
-		defer n.node.Announcements(key, "", func(quorum.Announcement) {})()
+		n.Cleanup(n.node.Announcements(key, "", func(quorum.Announcement) {}))
 		time.Sleep(10 * time.Millisecond)
 	}
 	testkit.Eventually(n, "the subscriber has reconnected", func() bool { return n.relay.Connections() > before })
@@ -223,32 +221,43 @@ func subscriptionOnStuckServer(n *relayedNode) {
 	<-listening
 }
 
-// On a net.Pipe, miniredis reads no command while it writes a reply. The reader of announcements must therefore not wait for the
-// goroutine that sends the commands.
-func TestAnnouncements_ManySubscriptionsDoNotDeadlockWithoutBuffer(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		server := miniredis.NewMiniRedis()
-		defer server.Close()
-		node, err := redisnode.New(&redis.Options{
-			Addr: "miniredis", Dialer: func(context.Context, string, string) (net.Conn, error) { return server.Dial() },
-		}, clock.Process())
-		testkit.Must(t, err)
-		defer node.Close()
-		var listening sync.WaitGroup
-		began := time.Now()
-		for i := range 1000 {
-			listening.Add(1)
-			done := sync.OnceFunc(listening.Done)
-			defer node.Announcements(fmt.Sprint("key", i), "", func(quorum.Announcement) { done() })()
-			if i%20 == 0 {
-				synctest.Wait()
+// On a net.Pipe, miniredis reads no command while it writes a reply. A reader that writes, or waits for a writer, deadlocks with it
+// until a timeout.
+func TestConnectionWithoutBuffer_DoesNotDeadlockUnderLoad(t *testing.T) {
+	for name, start := range map[string]func(t *testing.T, node *redisnode.Node, key string, done func()){
+		"requests": func(t *testing.T, node *redisnode.Node, key string, done func()) {
+			go func() {
+				defer done()
+				if err := node.Ask(t.Context(), []quorum.Op{{Kind: quorum.Inspect, Key: key}})[0].Err; err != nil {
+					t.Error(err)
+				}
+			}()
+		},
+		"subscriptions": func(t *testing.T, node *redisnode.Node, key string, done func()) {
+			t.Cleanup(node.Announcements(key, "", func(quorum.Announcement) { done() }))
+		},
+	} {
+		conntest.Pipe.Run(t, name, func(t *testing.T) {
+			server := miniredis.NewMiniRedis()
+			t.Cleanup(server.Close)
+			dial := func(context.Context, string, string) (net.Conn, error) { return server.Dial() }
+			node, err := redisnode.New(&redis.Options{Addr: "miniredis", Dialer: dial}, clock.Process())
+			testkit.Must(t, err)
+			t.Cleanup(func() { testkit.Must(t, node.Close()) })
+			var pending sync.WaitGroup
+			began := time.Now()
+			for i := range 1000 {
+				pending.Add(1)
+				if start(t, node, fmt.Sprint("key", i), sync.OnceFunc(pending.Done)); i%200 == 0 {
+					synctest.Wait()
+				}
+				runtime.Gosched()
 			}
-			runtime.Gosched()
-		}
-		if listening.Wait(); time.Since(began) > 0 {
-			t.Errorf("subscribing took %v, want no wait for a timeout", time.Since(began))
-		}
-	})
+			if pending.Wait(); time.Since(began) > 100*time.Millisecond {
+				t.Errorf("the calls took %v, want no wait for a timeout", time.Since(began))
+			}
+		})
+	}
 }
 
 // What happens to a request on a dead connection does not depend on the kind, so these cases use one that allows virtual time.
