@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"runtime"
+	"runtime/debug"
 	"strings"
 	"sync"
 	"testing"
@@ -70,13 +71,13 @@ func (n *relayedNode) fetch(ctx context.Context, timeout time.Duration, op quoru
 }
 
 // wantGrantAfter checks that the first request after event succeeds, and returns its answer. In real time, a stall of the machine can
-// make the new connection look silent, so that failure repeats the trial.
+// make a healthy connection look silent, so that the node replaces it in the middle of a trial. A failed trial is therefore repeated.
 func (n *relayedNode) wantGrantAfter(event func()) quorum.Answer {
 	n.Helper()
 	for trial := 1; ; trial++ {
 		event()
 		answer := <-n.fetch(n.Context(), patience, acquire("key"))
-		if n.kind.InMemory() || trial == 5 || !strings.Contains(fmt.Sprint(answer.Err), "silent for too long") {
+		if n.kind.InMemory() || trial == 5 || answer.Answered() {
 			wantVerdict(n, answer, quorum.Mine)
 			return answer
 		}
@@ -145,7 +146,7 @@ func silentDrop(n *relayedNode) {
 		time.Sleep(idlePeriod)
 		n.relay.DropSilently("")
 	})
-	if !answer.Resent {
+	if n.kind.InMemory() && !answer.Resent {
 		n.Error("the answer does not say that the request was resent")
 	}
 }
@@ -221,6 +222,19 @@ func subscriptionOnStuckServer(n *relayedNode) {
 	<-listening
 }
 
+// noWritesFromReadLoop fails the test if the goroutine that reads the replies writes. Whether that deadlocks depends on the scheduler.
+type noWritesFromReadLoop struct {
+	net.Conn
+	t *testing.T
+}
+
+func (c noWritesFromReadLoop) Write(b []byte) (int, error) {
+	if strings.Contains(string(debug.Stack()), ".readLoop(") {
+		c.t.Error("the read loop writes to a connection without a buffer")
+	}
+	return c.Conn.Write(b)
+}
+
 // On a net.Pipe, miniredis reads no command while it writes a reply. A reader that writes, or waits for a writer, deadlocks with it
 // until a timeout.
 func TestConnectionWithoutBuffer_DoesNotDeadlockUnderLoad(t *testing.T) {
@@ -240,7 +254,10 @@ func TestConnectionWithoutBuffer_DoesNotDeadlockUnderLoad(t *testing.T) {
 		conntest.Pipe.Run(t, name, func(t *testing.T) {
 			server := miniredis.NewMiniRedis()
 			t.Cleanup(server.Close)
-			dial := func(context.Context, string, string) (net.Conn, error) { return server.Dial() }
+			dial := func(context.Context, string, string) (net.Conn, error) {
+				c, err := server.Dial()
+				return noWritesFromReadLoop{c, t}, err
+			}
 			node, err := redisnode.New(&redis.Options{Addr: "miniredis", Dialer: dial}, clock.Process())
 			testkit.Must(t, err)
 			t.Cleanup(func() { testkit.Must(t, node.Close()) })

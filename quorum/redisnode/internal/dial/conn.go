@@ -42,7 +42,9 @@ func (c *Conn) Write(b []byte) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	_, by := c.deadlines()
+	c.mu.Lock()
+	by := c.writeBy
+	c.mu.Unlock()
 	n, err := real.WriteBy(by, b)
 	if err != nil && !c.heard {
 		err = unreadAlert(real, err)
@@ -73,7 +75,9 @@ func (c *Conn) Read(b []byte) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	by, _ := c.deadlines()
+	c.mu.Lock()
+	by := c.readBy
+	c.mu.Unlock()
 	n, err := real.ReadBy(by, b)
 	if !c.heard && n > 0 {
 		c.heard, c.refusal = true, refusal(b[:n])
@@ -207,12 +211,6 @@ func (c *Conn) SetWriteDeadline(t time.Time) error {
 		_ = c.real.SetWriteDeadline(t) // Write makes up for a failure
 	}
 	return nil
-}
-
-func (c *Conn) deadlines() (read, write time.Time) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.readBy, c.writeBy
 }
 
 // LocalAddr implements [net.Conn].

@@ -90,9 +90,8 @@ func New(opts *redis.Options) *Dialer {
 	return d
 }
 
-// startTLS puts TLS on top of plain. It does no I/O.
-func (d *Dialer) startTLS(plain net.Conn, addr string) net.Conn {
-	config := d.secure
+// withTLS puts TLS on top of plain, a connection to addr. It does no I/O.
+func withTLS(plain net.Conn, addr string, config *tls.Config) net.Conn {
 	if config.ServerName == "" {
 		config = config.Clone()
 		config.ServerName, _, _ = net.SplitHostPort(addr) // if addr is malformed, the handshake fails and says why
@@ -232,7 +231,7 @@ func (d *Dialer) dialAddress(ctx context.Context, network, addr string, p *Progr
 		return nil, err
 	}
 	if d.secure != nil {
-		c = d.startTLS(c, addr)
+		c = withTLS(c, addr, d.secure)
 	}
 	// The application's Dialer may not have done the handshake either. The first write would do it, but without a read deadline.
 	if secure, is := c.(*tls.Conn); is {

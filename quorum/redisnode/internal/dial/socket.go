@@ -19,6 +19,9 @@ type Socket struct {
 	// Direct is true if Transport is a socket of the kernel. Deadlines then work, and a small write to an idle connection does not
 	// block. On any other connection, deadlines may fail or be ignored, and a write may block until the server reads it.
 	Direct bool
+	// MayIdleUnread is true if no goroutine has to keep reading in order to notice the end of the connection: Peek shows the end, and
+	// a deadline interrupts a read.
+	MayIdleUnread bool
 	// raw is the descriptor that Transport exposes, or nil. A wrapper can expose one without being Direct.
 	raw syscall.RawConn
 }
@@ -31,7 +34,7 @@ func NewSocket(c net.Conn) *Socket {
 	}
 	switch s.Transport.(type) {
 	case *net.TCPConn, *net.UnixConn:
-		s.Direct = true
+		s.Direct, s.MayIdleUnread = true, canPeek
 	}
 	if exposes, is := s.Transport.(syscall.Conn); is {
 		if raw, err := exposes.SyscallConn(); err == nil {
@@ -50,10 +53,6 @@ const (
 	HasData
 	HasEnded // the end of the connection, or an error
 )
-
-// NeedsReader reports whether a goroutine has to keep reading in order to notice the end of the connection. Otherwise Peek shows
-// the end, and a deadline interrupts a read.
-func (s *Socket) NeedsReader() bool { return !s.Direct || !canPeek }
 
 // grace is how long a connection gets to honor a deadline, or to finish closing, before its transport is closed.
 const grace = 10 * time.Millisecond
@@ -75,7 +74,7 @@ func (s *Socket) enforce(deadline time.Time, transfer func([]byte) (int, error),
 	if s.Direct || deadline.IsZero() {
 		return transfer(b)
 	}
-	timer := time.AfterFunc(max(time.Until(deadline), 0)+grace, s.abort)
+	timer := time.AfterFunc(max(time.Until(deadline), 0)+grace, func() { _ = s.Transport.Close() })
 	n, err := transfer(b)
 	if !timer.Stop() {
 		err = os.ErrDeadlineExceeded
@@ -86,12 +85,10 @@ func (s *Socket) enforce(deadline time.Time, transfer func([]byte) (int, error),
 // Close closes the connection. TLS first writes an alert, for which Close does not wait if the server has stopped reading.
 func (s *Socket) Close() error {
 	if s.Secure {
-		defer time.AfterFunc(grace, s.abort).Stop()
+		defer time.AfterFunc(grace, func() { _ = s.Transport.Close() }).Stop()
 	}
 	return s.Conn.Close()
 }
-
-func (s *Socket) abort() { _ = s.Transport.Close() }
 
 // SyscallConn lets go-redis check whether an idle connection is dead. The check always passes if there is no descriptor, and with
 // TLS, whose own records go-redis would mistake for unrequested replies.

@@ -117,7 +117,7 @@ func (p *Pipe) waitsInKernel(l *link) bool {
 // readsOnDemand reports whether l has a reader only while a batch is in flight. On a group it never has, because a reply there has
 // several parts. The caller holds mu.
 func (p *Pipe) readsOnDemand(l *link) bool {
-	return p.group == nil && !l.Socket.NeedsReader() && (l.reading.idleStreak == minIdleStreak || p.starvation.Starved())
+	return p.group == nil && l.Socket.MayIdleUnread && (l.reading.idleStreak == minIdleStreak || p.starvation.Starved())
 }
 
 // resumeReadLoop makes the sleeping read loop the reader. The caller holds the pipe's mu.
