@@ -249,7 +249,10 @@ func (r *Relay) thatSent(text string) []*session {
 func (r *Relay) CloseConnections() {
 	for _, s := range r.thatSent("") {
 		if !r.kind.InMemory() {
-			_ = s.client.Close() // with TLS, this sends an alert first, for which a net.Pipe has no room
+			// TLS sends an alert first, unless a write is in progress. A net.Pipe has no room for the alert.
+			s.replying <- struct{}{}
+			_ = s.client.Close()
+			<-s.replying
 		}
 		s.close()
 	}
