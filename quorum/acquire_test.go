@@ -46,22 +46,22 @@ func TestAcquire_WritesKeyToEveryNode(t *testing.T) {
 	})
 }
 
-// Rounds are reused. The third node's grant of a free key arrives while a later round waits for that node's refusal of another key.
-func TestAcquire_LateGrantDoesNotCountInLaterRound(t *testing.T) {
-	onFleet(t, 3, func(t *testing.T, f *fleet) {
-		terms := quorum.Terms{TTL: 10 * sec, Timeout: 500 * ms}
-		f.nodes[2].Delay(0, 2*ms)
-		for i := range 20 { // a sync.Pool need not return the round that was put there last
-			free, taken := fmt.Sprint("free", i), fmt.Sprint("taken", i)
-			f.each(func(n *memnode.Node) { n.Put(taken, "other", 10*sec) }, 1, 3)
-			f.mustClaim(f.Acquire(t.Context(), free, "a", terms))
-			time.Sleep(ms)
-			claim, err := f.Acquire(t.Context(), taken, "b", terms)
-			if failure := wantMiss(t, claim, err); failure.Holder != "other" {
-				t.Fatalf("Acquire() = %v, want the lock to be held by other", err)
+// A node has sent an acquire again on a new connection. The first copy reaches the server after the release, but before its deadline.
+func TestAcquire_ReleaseAlsoRemovesLateFirstCopyOfResentRequest(t *testing.T) {
+	onFleet(t, 1, func(_ *testing.T, f *fleet) {
+		var first quorum.Op
+		f.reply(1, func(op quorum.Op, ask func() quorum.Answer) quorum.Answer {
+			ans := ask()
+			if op.Kind == quorum.Acquire {
+				first, ans.Resent = op, true
 			}
-			time.Sleep(sec)
-		}
+			return ans
+		})
+		f.release(f.acquire("a"))
+		f.sleepUntil(time.Duration(first.NotAfter) - ms)
+		f.nodes[0].Put(first.Key, first.Value, first.TTL)
+		time.Sleep(100 * ms)
+		f.wantValues("-", "after the deadline of the first copy")
 	})
 }
 

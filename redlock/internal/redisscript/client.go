@@ -50,14 +50,14 @@ func hidesShards(client redis.UniversalClient) (hides bool) {
 		return false
 	}
 	defer func() { _ = recover() }() // a test double may implement only some methods
-	ctx, cancel := context.WithTimeout(context.Background(), maxProbeTime)
+	ctx, cancel := context.WithTimeout(context.Background(), maxDetectionTime)
 	defer cancel()
 	err := client.Watch(ctx, func(*redis.Tx) error { return nil })
 	return err != nil && strings.Contains(err.Error(), "requires at least one key")
 }
 
-// maxProbeTime limits hidesShards for a [redis.MultiDBClient], which may first choose another database.
-const maxProbeTime = time.Second
+// maxDetectionTime limits hidesShards for a [redis.MultiDBClient], which may first choose another database.
+const maxDetectionTime = time.Second
 
 // ForEachServer calls fn with a client for each server that has a part of the keys, possibly concurrently. ok is false, and fn is not
 // called, if client wraps a Cluster or Ring client without giving access to its shards.
@@ -73,4 +73,18 @@ func ForEachServer(ctx context.Context, client redis.UniversalClient, fn func(co
 		return false, nil
 	}
 	return true, fn(ctx, client)
+}
+
+// AvoidsDeadlines reports whether client has a ReadTimeout of -2, with which applications use connections that have no deadlines, such
+// as those of an SSH tunnel. go-redis nevertheless sets a deadline for blocking commands and for subscriptions, which then fail.
+func AvoidsDeadlines(client redis.UniversalClient) bool {
+	switch c := client.(type) {
+	case interface{ Options() *redis.Options }:
+		return c.Options().ReadTimeout < 0 // NewClient has turned -2 into -1, and -1 into 0
+	case interface{ Options() *redis.ClusterOptions }:
+		return c.Options().ReadTimeout == -2
+	case interface{ Options() *redis.RingOptions }:
+		return c.Options().ReadTimeout == -2
+	}
+	return false
 }

@@ -2,9 +2,9 @@
 // states what it guarantees.
 //
 // A request enters in submit.go, and waits in the outbox (outbox.go). send.go writes it as part of a batch. receive.go matches each
-// reply to the oldest batch in flight on its connection, and delivers the answers; fetch.go and await.go decide which goroutine
-// reads, and how it waits. timeout.go and drop.go fail the requests that get no reply. connect.go, handshake.go, replace.go and
-// reconnect.go keep a connection open.
+// reply to the oldest batch in flight on its connection, and delivers the answers; fetch.go decides which goroutine reads.
+// timeout.go and drop.go fail the requests that get no reply, unless idle.go sends them again. connect.go, handshake.go, replace.go
+// and reconnect.go keep a connection open. tuning.go has all limits and intervals.
 //
 // On a replicated group, confirm.go follows each batch with its confirmation, and term.go checks the term between batches.
 // lanes.go and lanes_order.go add connections, so that requests do not wait for each other's confirmation.
@@ -27,8 +27,8 @@ import (
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/conn"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/explain"
-	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/locate"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/lookup"
+	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/upstream"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/wire"
 )
 
@@ -38,7 +38,7 @@ type Config struct {
 	Clock clock.Clock
 	Keys  *wire.Keyspace
 	// Source and the Dialer of Connector belong to the pipe, which closes them.
-	Source    *locate.Source
+	Source    *upstream.Source
 	Connector *conn.Connector
 	Explainer explain.Node
 	// Replicated is true for a group, of which the client has declared that many Replicas.

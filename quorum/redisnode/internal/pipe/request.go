@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/quorum"
-	"github.com/quorumlock/quorumlock/quorum/internal/terms"
+	"github.com/quorumlock/quorumlock/quorum/internal/grouprules"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/wire"
 )
 
@@ -22,6 +22,8 @@ type request struct {
 	// urgent is true for operations on a lock that is already held. Such requests are sent first when many requests are
 	// queued.
 	urgent bool
+	// ordered is true for the requests of Ask, which promises to execute its operations in order, whatever their keys.
+	ordered bool
 
 	// queued is true once the outbox has accepted the request.
 	queued bool
@@ -36,7 +38,7 @@ type request struct {
 	// handshakeRetries counts how often the server has refused the request because of an unexpected run_id or lost data.
 	handshakeRetries uint8
 	// history records the executions whose results did not count.
-	history terms.History
+	history grouprules.History
 	// guardClient is a copy of Pipe.guardClient from when the request was queued.
 	guardClient wire.GuardClient
 	// limit is the server time, in microseconds, after which the script rejects the operation as late; 0 means no limit.
@@ -45,8 +47,6 @@ type request struct {
 	slack time.Duration
 	// answer is valid once settled is true.
 	answer quorum.Answer
-	// pooled is true for requests from Send and Fetch. Only the node refers to them, so they can be reused.
-	pooled bool
 }
 
 // fail settles the request with a failure, which the caller delivers with deliverAnswers.

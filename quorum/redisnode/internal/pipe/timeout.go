@@ -7,24 +7,8 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/quorum"
-	"github.com/quorumlock/quorumlock/quorum/internal/terms"
+	"github.com/quorumlock/quorumlock/quorum/internal/grouprules"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/dial"
-)
-
-const (
-	// maxSilence is how long a reply may be pending before the connection is closed. It is much longer than callers wait, so
-	// that one late reply does not cause the connection to be closed.
-	maxSilence = 3 * time.Second
-	// suspectAfter is how long a reply may be pending before a second connection is tried. If the second connection opens,
-	// the server is alive and the first connection is considered dead.
-	suspectAfter = 500 * time.Millisecond
-	// recently is the maximum age of the latest reply for the server to count as responsive.
-	recently = 100 * time.Millisecond
-	// slowReplicas is how long WAIT may take before the error of a timeout mentions it.
-	slowReplicas = 20 * time.Millisecond
-	// readGrace extends the deadline of requests in flight while this process is too busy to read replies that have
-	// arrived.
-	readGrace = time.Second
 )
 
 var errSilent = errors.New("the server has been silent for too long")
@@ -109,7 +93,7 @@ func (p *Pipe) Behind() bool {
 // is overloaded or short of CPU time, and the delay is not the server's fault. The caller holds mu.
 func (p *Pipe) isLagging(now time.Time) bool {
 	for l, box := range p.connections {
-		if !box.idle() && now.Sub(l.heard) >= recently && dial.Peek(l.Socket) == dial.HasData {
+		if !box.idle() && now.Sub(l.heard) >= recently && l.Socket.Peek() == dial.HasData {
 			return true
 		}
 	}
@@ -143,7 +127,7 @@ func (p *Pipe) silenceOf(l *link, b *batch, now time.Time) time.Duration {
 		since = since.Add(b.plan.Timeout)
 	}
 	silence := now.Sub(since)
-	if silence >= l.patience() && !p.writing && dial.Peek(l.Socket) == dial.HasData {
+	if silence >= l.patience() && !p.writing && l.Socket.Peek() == dial.HasData {
 		return 0
 	}
 	return silence
@@ -185,9 +169,9 @@ func (t timeouts) describe(cause timeoutCause) error {
 	case cause.sent && t.lagging:
 		return fmt.Errorf("%w: the reply was not read in time: %w", quorum.ErrBusy, context.DeadlineExceeded)
 	case !t.lagging && cause.replicas:
-		return fmt.Errorf("%w: %w", &terms.ReplicasError{Problem: terms.TooFewConfirmed, Want: l.term.Needed}, context.DeadlineExceeded)
+		return fmt.Errorf("%w: %w", &grouprules.ReplicasError{Problem: grouprules.TooFewConfirmed, Want: l.term.Needed}, context.DeadlineExceeded)
 	case !t.lagging && t.blocked > slowReplicas:
-		return fmt.Errorf("%w: %w", terms.ErrNoTimeLeft, context.DeadlineExceeded)
+		return fmt.Errorf("%w: %w", grouprules.ErrNoTimeLeft, context.DeadlineExceeded)
 	case cause.sent:
 		return fmt.Errorf("no reply: %w", context.DeadlineExceeded)
 	case l == nil:
@@ -212,5 +196,5 @@ func (p *Pipe) blockedFor(now time.Time) (longest time.Duration) {
 // only if they have had about all the time that r allows them, or have failed the latest confirmation too. A request can run out
 // of time much sooner: in the queue, after a resend, or when the context of Ask ends. The caller holds mu.
 func (p *Pipe) blamesReplicas(r *request, blocked time.Duration) bool {
-	return blocked >= terms.WaitFor(r.timeout)*9/10 || blocked > slowReplicas && !p.health.unconfirmedAt.IsZero()
+	return blocked >= grouprules.WaitFor(r.timeout)*9/10 || blocked > slowReplicas && !p.health.unconfirmedAt.IsZero()
 }
