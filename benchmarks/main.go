@@ -99,6 +99,9 @@ func (s *Suite) command(ctx context.Context, args []string) error {
 
 // write writes the results to a folder, and keeps those of earlier runs.
 func (s *Suite) write(r *Results, folder string) error {
+	for _, warning := range r.overlapWarnings() {
+		s.Tell("%s", warning)
+	}
 	older, err := r.setAside(folder)
 	if err != nil {
 		return err

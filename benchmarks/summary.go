@@ -23,7 +23,41 @@ func (r *Results) warnings() (list []string) {
 	if r.Failure != "" {
 		list = append(list, "This run is incomplete: "+r.Failure)
 	}
+	return append(list, r.overlapWarnings()...)
+}
+
+// overlapWarnings names the subjects that have broken mutual exclusion.
+func (r *Results) overlapWarnings() (list []string) {
+	for _, subject := range r.unsafeLocks() {
+		list = append(list, fmt.Sprintf("The lock %s is not ranked: two callers held it at once.", subject))
+	}
+	for _, subject := range r.unsafeElections() {
+		list = append(list, fmt.Sprintf("The election %s is not ranked: it had two leaders at once.", subject))
+	}
 	return list
+}
+
+// unsafeLocks returns the locks that two callers have held at once.
+func (r *Results) unsafeLocks() (subjects []string) {
+	for _, run := range slices.Concat(r.HandOff, r.SlowHandOff) {
+		overlaps := slices.ContainsFunc(run.Rounds, func(round lock.HandOffRound) bool { return round.Overlaps > 0 })
+		if overlaps && !slices.Contains(subjects, run.Subject) {
+			subjects = append(subjects, run.Subject)
+		}
+	}
+	return subjects
+}
+
+// unsafeElections returns the elections that have had two leaders at once. A paused leader does not count, because with any election
+// it considers itself the leader for a moment after it resumes.
+func (r *Results) unsafeElections() (subjects []string) {
+	for _, run := range r.Leader.Failovers {
+		overlaps := slices.ContainsFunc(run.Rounds, func(round FailoverRound) bool { return round.Overlap > 0 })
+		if overlaps && run.Event != election.Stopped && !slices.Contains(subjects, run.Subject) {
+			subjects = append(subjects, run.Subject)
+		}
+	}
+	return subjects
 }
 
 // summary returns one or two figures of each main scenario that was measured.
@@ -39,7 +73,7 @@ func (r *Results) throughputHighlights() (list []page.Highlight) {
 	callers := most(r.Plan.Load.Callers, 64)
 	for _, nodes := range slices.Compact([]int{1, most(r.Plan.Load.Nodes, 5)}) {
 		what := fmt.Sprintf("Locks per second, %d %s, %d %s", nodes, measure.Plural("node", nodes), callers, measure.Plural("caller", callers))
-		list = append(list, highlight("load", what, higher, r.Load, func(c LoadCell) (string, float64, bool) {
+		list = append(list, highlight("load", what, higher, r.unsafeLocks(), r.Load, func(c LoadCell) (string, float64, bool) {
 			return c.Subject, c.Median(lock.LoadRound.PerSecond), c.Nodes == nodes && c.Callers == callers
 		})...)
 	}
@@ -48,16 +82,16 @@ func (r *Results) throughputHighlights() (list []page.Highlight) {
 
 func (r *Results) lockHighlights() []page.Highlight {
 	workload, contest := measure.First(r.Network.Cells).Workload, measure.First(r.HandOff)
-	rivals := measure.First(r.Plan.HandOff.Rivals)
+	rivals, unsafe := measure.First(r.Plan.HandOff.Rivals), r.unsafeLocks()
 	return slices.Concat(
-		highlight("network", fmt.Sprintf("Latency of a lock, %v", workload), shorter, r.Network.Cells, func(c lock.NetworkCell) (string, float64, bool) {
+		highlight("network", fmt.Sprintf("Latency of a lock, %v", workload), shorter, unsafe, r.Network.Cells, func(c lock.NetworkCell) (string, float64, bool) {
 			return c.Subject, float64(c.Both.P50), c.Workload == workload
 		}),
-		highlight("sick", "p99 of an acquire while one node hangs", shorter, r.Sick, func(run SickRun) (string, float64, bool) {
+		highlight("sick", "p99 of an acquire while one node hangs", shorter, unsafe, r.Sick, func(run SickRun) (string, float64, bool) {
 			p99 := measure.Median(run.Rounds, func(round lock.SickRound) measure.Micros { return round.Sick[Operations[0]].P99 })
 			return run.Subject, float64(p99), run.Fault == "stopped"
 		}),
-		highlight("hand-off", fmt.Sprintf("Hand-overs per second among %v, %d %s", rivals, contest.Nodes, measure.Plural("node", contest.Nodes)), higher, r.HandOff,
+		highlight("hand-off", fmt.Sprintf("Hand-overs per second among %v, %d %s", rivals, contest.Nodes, measure.Plural("node", contest.Nodes)), higher, unsafe, r.HandOff,
 			func(run HandOffRun) (string, float64, bool) {
 				return run.Subject, run.Median(lock.HandOffRound.PerSecond), run.By(rivals) && run.Nodes == contest.Nodes
 			}),
@@ -67,15 +101,15 @@ func (r *Results) lockHighlights() []page.Highlight {
 func (r *Results) layerHighlights() []page.Highlight {
 	herd, drain := measure.First(r.Cache.Herds).Herd, measure.First(r.Queue.Drains)
 	return slices.Concat(
-		highlight("cache", fmt.Sprintf("Loads in a cache stampede of %d callers", herd.Processes*herd.Callers), fewer, r.Cache.Herds,
+		highlight("cache", fmt.Sprintf("Loads in a cache stampede of %d callers", herd.Processes*herd.Callers), fewer, nil, r.Cache.Herds,
 			func(run HerdRun) (string, float64, bool) {
 				return run.Subject, run.Median(func(round HerdRound) float64 { return float64(round.Loads) }), run.Herd == herd
 			}),
-		highlight("queue", fmt.Sprintf("Tasks per second, %d at a time, %g ms each", drain.Concurrency, drain.Handler), higher, r.Queue.Drains,
+		highlight("queue", fmt.Sprintf("Tasks per second, %d at a time, %g ms each", drain.Concurrency, drain.Handler), higher, nil, r.Queue.Drains,
 			func(run DrainRun) (string, float64, bool) {
 				return run.Subject, run.Median(DrainRound.PerSecond), run.Concurrency == drain.Concurrency && run.Handler == drain.Handler && run.Distance == drain.Distance
 			}),
-		highlight("leader", "Time without a leader after one was killed", shorter, r.Leader.Failovers, func(run FailoverRun) (string, float64, bool) {
+		highlight("leader", "Time without a leader after one was killed", shorter, r.unsafeElections(), r.Leader.Failovers, func(run FailoverRun) (string, float64, bool) {
 			return run.Subject, float64(measure.Median(run.Rounds, func(round FailoverRound) measure.Micros { return round.Gap })), run.Event == election.Killed
 		}),
 	)
@@ -93,14 +127,15 @@ var higher, fewer, shorter = scale{1, plot.Number}, scale{-1, plot.Number}, scal
 var ownSubjects = []string{"redlock", "stampede", "taskqueue", "leader"}
 
 // highlight compares this project's subject with the best other library. figure returns the subject and the figure of a run,
-// and whether the run belongs to the workload. The result is empty if this project's subject has no figure.
-func highlight[R any](section, what string, s scale, runs []R, figure func(R) (subject string, value float64, wanted bool)) []page.Highlight {
+// and whether the run belongs to the workload. It ignores the unsafe subjects. The result is empty if this project's subject has
+// no figure.
+func highlight[R any](section, what string, s scale, unsafe []string, runs []R, figure func(R) (subject string, value float64, wanted bool)) []page.Highlight {
 	h, best := page.Highlight{Section: section, What: what}, 0.0
 	for _, run := range runs {
 		subject, value, wanted := figure(run)
 		variant := slices.ContainsFunc(ownSubjects, func(own string) bool { return strings.HasPrefix(subject, own) })
 		switch {
-		case !wanted || value == 0:
+		case !wanted || value == 0 || slices.Contains(unsafe, subject):
 		case slices.Contains(ownSubjects, subject):
 			h.Own = page.Figure{Subject: subject, Value: s.format(value)}
 		case variant || strings.HasPrefix(subject, "baseline"): // not another library

@@ -26,7 +26,7 @@ func (s *Suite) Check(ctx context.Context, nodes []int) error {
 			return err
 		}
 		if names = measure.Where(names, func(name string) bool { return name != "" }); len(names) > 0 {
-			s.Tell("on %d %s, mutual exclusion is provided by %s", n, measure.Plural("node", n), strings.Join(names, ", "))
+			s.Tell("on %d %s, two clients in one process exclude each other with %s", n, measure.Plural("node", n), strings.Join(names, ", "))
 		}
 	}
 	return nil

@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"strings"
 
 	"github.com/quorumlock/quorumlock/benchmarks/internal/plot"
 	"github.com/quorumlock/quorumlock/benchmarks/lock"
@@ -45,18 +44,11 @@ func (r *report) contentionTable(nodes int) string {
 		})
 	}
 	title := "Contended lock on " + count(nodes, "server")
-	text := r.table(comparison{
+	return r.table(comparison{
 		topic: title, anchor: "one-contended-lock", header: title, subjects: subjects,
 		rows:      append(rows("Mean wait", "mean wait", latency), rows("p99 wait", "p99 wait", latency)...),
 		uncounted: append(rows("Longest wait", "longest wait", latency), rows("Acquisitions per second", "per second", rate)...),
 	}) + r.failures(measure.Mapped(rivals, func(one lock.Rivals) string { return rivalsKey(nodes, one) }), subjects)
-	var overlaps strings.Builder
-	for _, s := range subjects {
-		if n := measure.Sum(rivals, func(one lock.Rivals) float64 { return r.of(key(rivalsKey(nodes, one), "overlaps"), s).high() }); n > 0 {
-			overlaps.WriteString(paragraph("With %s, the harness recorded %s between two callers' critical sections.", s.label, count(int(n), "overlap")))
-		}
-	}
-	return text + overlaps.String()
 }
 
 // plottedRivals returns the callers that never pause, since they favor a lock that lets the previous holder win again.

@@ -187,10 +187,8 @@ func (e *extraction) contention(runs []lock.HandOffRun) {
 		e.put(k("wait by quantile"), atQuantiles(run.Wait, waitQuantiles)...)
 		failed := measure.Sum(run.Rounds, func(r lock.HandOffRound) int { return r.Failures })
 		e.failures(workload, run.Subject, int64(failed), int64(failed+measure.Sum(run.Rounds, holds)))
-		overlaps := measure.Sum(run.Rounds, func(r lock.HandOffRound) int { return r.Overlaps })
-		e.put(k("overlaps"), float64(overlaps))
-		if overlaps > 0 {
-			e.refuseIfOurs(run.Subject, "%s: two callers held the lock at once, %d times", key(workload, run.Subject), overlaps)
+		if overlaps := measure.Sum(run.Rounds, func(r lock.HandOffRound) int { return r.Overlaps }); overlaps > 0 { // every table would rank this lock
+			e.problems = append(e.problems, fmt.Errorf("%s: two callers held the lock at once, %d times", key(workload, run.Subject), overlaps))
 		}
 	}
 }

@@ -97,6 +97,7 @@ func TestGenerate_RejectsFailedOrIncompleteRuns(t *testing.T) {
 		"has 4 rounds of throughput, want at least 5": func(r *benchmarks.Results) { r.Load[0].Rounds = r.Load[0].Rounds[:4] },
 		"operations failed, want at most 1%":          func(r *benchmarks.Results) { r.Load[0].Rounds[0].Failures = 1000 },
 		"two callers held the lock at once":           func(r *benchmarks.Results) { r.HandOff[0].Rounds[0].Overlaps = 1 },
+		"/redsync: two callers held the lock":         func(r *benchmarks.Results) { r.HandOff[0].Subject, r.HandOff[0].Rounds[0].Overlaps = "redsync", 1 },
 		"sick/stopped/redlock: 1000 of":               func(r *benchmarks.Results) { r.Sick[0].Rounds[0].Failures = 1000 },
 		"two leaders acted at once":                   func(r *benchmarks.Results) { r.Leader.Failovers[0].Rounds[0].Admitted = 1 },
 		"the run is incomplete":                       func(*benchmarks.Results) {}, // it has three servers, not five
