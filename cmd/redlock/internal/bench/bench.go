@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strconv"
 	"sync"
 	"syscall"
@@ -66,7 +67,7 @@ func (c Command) Run(env *cli.Env, parsed *kong.Context) error {
 	p := Report{TTL: cli.Millis(ttl), For: cli.Millis(c.For)}
 	err = b.measure(ctx, c, &p)
 	b.progress.Clear()
-	p.Interrupted = ctx.Err() != nil
+	p.Interrupted, p.Unavailable = ctx.Err() != nil, b.unavailable
 	if err != nil && !p.Interrupted {
 		return err
 	}
@@ -80,6 +81,8 @@ type bench struct {
 	length   time.Duration
 	prefix   string
 	progress *cli.Progress
+	// unavailable are the nodes that a measurement has not been able to use.
+	unavailable []string
 }
 
 // measure runs all measurements and adds them to the report. It stops when ctx is canceled.
@@ -125,6 +128,15 @@ func (b *bench) run(ctx context.Context, what string, callers int, done *latency
 	}
 	all.Wait()
 	return perSecond(done.summary().Count, time.Since(start))
+}
+
+// noteUnavailable notes the nodes that grant no locks. A majority hides them, so they cause no failures.
+func (b *bench) noteUnavailable(locker *redlock.Locker) {
+	for _, node := range locker.Stats().Nodes {
+		if (node.Down || node.Condition != redlock.NodeGranting) && !slices.Contains(b.unavailable, node.Node) {
+			b.unavailable = append(b.unavailable, node.Node)
+		}
+	}
 }
 
 // checkNodes acquires and releases one lock, so that unusable nodes cause an error before any measurement starts. It returns

@@ -23,7 +23,7 @@ import (
 func TestReport_TextMatchesGoldenFile(t *testing.T) {
 	times := latencies{Count: 10, P50: cli.Millis(120 * time.Microsecond), P99: cli.Millis(2500 * time.Microsecond), Max: cli.Millis(1234 * time.Millisecond)}
 	p := Report{
-		Nodes: []string{"a", "b", "c"}, TTL: cli.Millis(10 * time.Second), For: cli.Millis(time.Second), Interrupted: true,
+		Nodes: []string{"a", "b", "c"}, Unavailable: []string{"c"}, TTL: cli.Millis(10 * time.Second), For: cli.Millis(time.Second), Interrupted: true,
 		Loads:   []loadResult{{Callers: 64, PerSecond: 1234.4, Cycles: 10, Failures: 1, Failure: "no quorum", Acquire: times, Release: times}},
 		HandOff: &handOffResult{Clients: 8, PerSecond: 250, HandOvers: 10, Gap: times},
 	}
@@ -76,6 +76,39 @@ func TestBench_CountsReleasesThatFailAfterMeasurement(t *testing.T) {
 				}
 			})
 		})
+	}
+}
+
+// A slowNode replies after a delay.
+type slowNode struct {
+	quorum.Node
+	delay time.Duration
+}
+
+func (n slowNode) Ask(ctx context.Context, batch []quorum.Op) []quorum.Answer {
+	if err := clock.Sleep(ctx, n.delay); err != nil {
+		return slices.Repeat([]quorum.Answer{{Verdict: quorum.Failed, Err: err}}, len(batch))
+	}
+	return n.Node.Ask(ctx, batch)
+}
+
+func TestBench_NamesNodeThatDoesNotReply(t *testing.T) {
+	for delay, want := range map[time.Duration][]string{20 * time.Millisecond: nil, time.Hour: {"c"}} {
+		for _, c := range []Command{{Callers: []int{1, 2}}, {Clients: 2}} {
+			synctest.Test(t, func(t *testing.T) {
+				node := func(name string, delay time.Duration) quorum.Node {
+					return slowNode{memnode.New(name, clock.System()), delay}
+				}
+				nodes := []quorum.Node{node("a", 10*time.Millisecond), node("b", 10*time.Millisecond), node("c", delay)}
+				open := func(context.Context) (*redlock.Locker, error) {
+					return redlock.NewWithNodes(nodes, connect.QuietHooks(true))
+				}
+				b := &bench{open: open, length: 3 * time.Second, progress: cli.NewProgress(io.Discard)}
+				if err := b.measure(t.Context(), c, new(Report)); err != nil || !slices.Equal(b.unavailable, want) {
+					t.Errorf("%+v with a delay of %v: unavailable nodes %q, want %q: %v", c, delay, b.unavailable, want, err)
+				}
+			})
+		}
 	}
 }
 

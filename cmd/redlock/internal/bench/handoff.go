@@ -45,6 +45,9 @@ func (b *bench) handOff(ctx context.Context, clients int) (result *handOffResult
 	perSecond := b.run(ctx, fmt.Sprintf("%d clients, one lock", clients), clients, r.gap, func(ctx context.Context, client int) {
 		r.cycle(ctx, lockers[client], client)
 	})
+	for _, locker := range lockers {
+		b.noteUnavailable(locker)
+	}
 	return &handOffResult{
 		Clients: clients, PerSecond: perSecond, HandOvers: r.gap.summary().Count,
 		Failures: r.failures.count.Load(), Failure: r.failures.first, Gap: r.gap.summary(),

@@ -28,6 +28,7 @@ REDLOCK_MAX_TTL, or 30s.`,
 
 var reportFields = map[string]string{
 	"nodes":               "Names of the nodes.",
+	"unavailable_nodes":   "Names of the nodes that did not reply, or could not grant locks, at the end of a measurement.",
 	"ttl_ms":              "TTL of the locks.",
 	"for_ms":              "Length of each measurement.",
 	"interrupted":         "Whether the benchmark was stopped early.",

@@ -76,6 +76,7 @@ func (b *bench) load(ctx context.Context, locker *redlock.Locker, callers int) l
 	perSecond := b.run(ctx, fmt.Sprintf("%d callers", callers), callers, l.release, func(ctx context.Context, caller int) {
 		l.cycle(ctx, b.prefix+strconv.Itoa(caller))
 	})
+	b.noteUnavailable(locker)
 	return loadResult{
 		Callers: callers, PerSecond: perSecond, Cycles: l.release.summary().Count,
 		Failures: l.failures.count.Load(), Failure: l.failures.first,

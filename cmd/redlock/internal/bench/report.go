@@ -13,6 +13,7 @@ import (
 // A Report holds all results. It is the output of redlock bench --json.
 type Report struct {
 	Nodes       []string       `json:"nodes"`
+	Unavailable []string       `json:"unavailable_nodes,omitempty"`
 	TTL         cli.Millis     `json:"ttl_ms"`
 	For         cli.Millis     `json:"for_ms"`
 	Interrupted bool           `json:"interrupted"`
@@ -83,6 +84,9 @@ func (p Report) String() string {
 		b.WriteString("; a handover is the time\nfrom the release of a lock to its acquisition by another client")
 	}
 	b.WriteString(".\n")
+	for _, node := range p.Unavailable {
+		fmt.Fprintf(&b, "Warning: %s did not grant locks all the time, so these are not the figures of all nodes.\n", node)
+	}
 	switch {
 	case len(reasons) > 0:
 		b.WriteString("Locks whose release failed remain until they expire.\n")
