@@ -62,23 +62,30 @@ func (d causeFinder) parties(v experiment.Violation) (first, next *lease) {
 // raceWindow is the longest time between two grants that probably result from one race.
 const raceWindow = 100 * time.Millisecond
 
-// cause returns the likely reason why the next client got the lock while the first still used it.
+// cause returns the likely reason why the next client got the lock while the first still used it. It blames a server only if an
+// injected fault is known to have lost the key, or if no mistake of a client explains the second grant.
 func (d causeFinder) cause(first, next *lease) string {
-	late := max(d.clocks, first.ttl/10) // a busy client logs its grant late
-	expired := first.until > 0 && next.granted+late >= first.until
+	due := first.expiryAt(next.granted)
+	expired := due.until > 0 && next.granted+d.lateness(due.ttl) >= due.until
 	for _, fault := range d.faults {
-		if why, known := groupCauses[fault.kind]; known && !expired && fault.affects(first, next) {
+		if why, known := groupCauses[fault.kind]; known && !expired && fault.affects(first, next) && fault.precedes(next) {
 			return fmt.Sprintf("the injected %s of %s: %s", fault.kind, fault.node, why)
 		}
 	}
-	if losses := d.injected(first, next, injection.losesData); losses != "" && !expired {
+	mistake := d.mistake(first, next, expired)
+	explains := func(i injection) bool { return i.losesData() && (mistake == "" || i.wipes() && i.precedes(next)) }
+	if losses := d.injected(first, next, explains); losses != "" && !expired {
 		return fmt.Sprintf("the injected %s: the server lost its data, including the lock held by %s", losses, brief(first.id.Client))
 	}
-	if others := d.injected(first, next, func(injection) bool { return true }); others != "" {
-		return fmt.Sprintf("the injected %s: %s", others, d.guess(first, next, expired))
+	why := cmp.Or(mistake, d.guess(first, next))
+	if others := d.injected(first, next, func(i injection) bool { return i.precedes(next) }); others != "" {
+		return fmt.Sprintf("the injected %s: %s", others, why)
 	}
-	return d.guess(first, next, expired)
+	return why
 }
+
+// lateness returns how much earlier than its line says a lease may expire, because a busy client logs its grant late.
+func (d causeFinder) lateness(ttl time.Duration) time.Duration { return max(d.clocks, ttl/10) }
 
 // groupCauses say how each fault of a group makes two servers disagree about a lock.
 var groupCauses = map[experiment.FaultKind]string{
@@ -90,38 +97,91 @@ var groupCauses = map[experiment.FaultKind]string{
 	experiment.SentinelFailover: "the Sentinels promoted a replica that lacked the last writes of the old primary",
 }
 
-// guess returns the cause that the leases themselves suggest.
-func (d causeFinder) guess(first, next *lease, expired bool) string {
+// mistake returns the mistake of a client that explains the second grant, or "".
+func (d causeFinder) mistake(first, next *lease, expired bool) string {
+	if d.expiredInTransit(next, first) { // its key was set first, so it may have the smaller token
+		return elapsed(next)
+	}
 	if next.token != 0 && next.token <= first.token {
-		return "the server lost its token counter (restart, failover or FLUSHALL), or the clients use different servers"
+		return ""
+	}
+	if expired {
+		text := fmt.Sprintf("the lock held by %s expired after %v, and %s", brief(first.id.Client), first.expiryAt(next.granted).ttl, first.silence(next.granted))
+		if first.provenRenewal > next.granted+d.clocks {
+			text += "; it then renewed the expired lock: a renewal must extend the key only if it still has the caller's value"
+		}
+		return text
 	}
 	if freed := d.freed(first, next); freed != nil && first.permits == 1 {
-		return fmt.Sprintf("%s released the lock after %s had acquired it: a release must delete the key only if it still has the caller's value", brief(freed.id.Client), brief(first.id.Client))
+		did := "released the lock"
+		if freed.released == 0 {
+			did = "lost its lease, and may have released the lock"
+		}
+		return fmt.Sprintf("%s %s after %s had acquired it: a release must delete the key only if it still has the caller's value", brief(freed.id.Client), did, brief(first.id.Client))
 	}
-	after := next.granted - first.granted
+	if d.expiredInTransit(first, next) {
+		return elapsed(first)
+	}
+	return ""
+}
+
+// expiredInTransit reports whether the key of a lease may have been set so long before its grant was logged that it had expired when
+// the other lease was granted.
+func (d causeFinder) expiredInTransit(l, other *lease) bool {
+	due := l.expiryAt(l.granted)
+	if due.ttl == 0 || len(l.expiries) > 0 && l.expiries[0].replaced <= other.granted {
+		return false
+	}
+	set := max(l.asked, l.lock.freeSince(min(l.granted, other.granted))) // until then, the client may have waited for the lock
+	for _, fault := range d.faults {
+		if fault.heldBack(l) {
+			set = min(set, fault.from)
+		}
+	}
+	late := d.lateness(due.ttl)
+	return set+late < l.granted && set+due.ttl <= other.granted+late
+}
+
+// elapsed describes the mistake of a client that counts its TTL from the reply.
+func elapsed(l *lease) string {
+	return fmt.Sprintf("%s learned of its grant late, so its lock expired earlier than it assumed: a client must count the TTL from before its request", brief(l.id.Client))
+}
+
+// guess returns the cause that the leases suggest if they show no mistake of a client.
+func (d causeFinder) guess(first, next *lease) string {
+	after, until := next.granted-first.granted, first.expiryAt(next.granted).until
 	switch {
-	case expired:
-		return fmt.Sprintf("the lock held by %s expired after %v, and %s", brief(first.id.Client), first.ttl, first.silence(next.granted))
+	case next.token != 0 && next.token <= first.token:
+		return "the server lost its token counter (restart, failover or FLUSHALL), or the clients use different servers"
 	case after <= raceWindow+d.clocks:
 		return fmt.Sprintf("both acquired the lock within %v: checking and setting the key is not atomic, or the clients use different servers", readable(after))
-	case first.until > 0:
+	case until > 0:
 		return fmt.Sprintf("the lock held by %s had %v left: the server lost the key (restart, failover or FLUSHALL), someone deleted it, or the clients use different servers",
-			brief(first.id.Client), readable(first.until-next.granted))
+			brief(first.id.Client), readable(until-next.granted))
 	}
 	return fmt.Sprintf(`the lock held by %s may have expired within %v, and %s; add "ttl" to the "granted" event to find out`, brief(first.id.Client), readable(after), first.silence(next.granted))
 }
 
 // freed returns a third lease whose release has probably deleted the first one, or nil.
 func (d causeFinder) freed(first, next *lease) *lease {
-	const candidates = 8 // the last releases before the next grant
-	releases := first.lock.releases
-	end, _ := slices.BinarySearchFunc(releases, next.granted+d.clocks+1, func(l *lease, at time.Duration) int { return cmp.Compare(l.released, at) })
-	for _, other := range slices.Backward(releases[max(end-candidates, 0):end]) {
-		if other != first && other != next && other.granted < first.granted && other.released > first.granted+d.clocks {
+	const candidates = 8 // the last ends before the next grant
+	ends := first.lock.ends
+	n, _ := slices.BinarySearchFunc(ends, next.granted+d.clocks+1, func(end leaseEnd, at time.Duration) int { return cmp.Compare(end.at, at) })
+	for _, end := range slices.Backward(ends[max(n-candidates, 0):n]) {
+		if other := end.lease; other != first && other != next && other.granted < first.granted && end.at > first.granted+d.clocks {
 			return other
 		}
 	}
 	return nil
+}
+
+// freeSince returns the release or else the expiry of the last lease that was granted before the given time, or 0.
+func (k *lockLeases) freeSince(at time.Duration) time.Duration {
+	n, _ := slices.BinarySearchFunc(k.leases, at, func(l *lease, at time.Duration) int { return cmp.Compare(l.granted, at) })
+	if n == 0 {
+		return 0
+	}
+	return cmp.Or(k.leases[n-1].released, k.leases[n-1].until)
 }
 
 // silence describes what the client was doing when the next client got the lock.

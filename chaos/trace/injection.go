@@ -39,11 +39,28 @@ func injectionsOf(h experiment.History) (list []injection) {
 	return list
 }
 
+// wipes reports whether the fault certainly makes a server forget its keys.
+func (i injection) wipes() bool {
+	return i.kind == experiment.Wipe || i.kind == experiment.KillWiped || i.kind == experiment.ShutdownWiped
+}
+
 // losesData reports whether the fault can make a server forget keys. "restart" is a fault of package attack.
 func (i injection) losesData() bool {
-	return slices.Contains([]experiment.FaultKind{
-		experiment.Wipe, experiment.Kill, experiment.KillWiped, experiment.ShutdownWiped, experiment.KillByMemory, "restart",
-	}, i.kind)
+	return i.wipes() || i.kind == experiment.Kill || i.kind == experiment.KillByMemory || i.kind == "restart"
+}
+
+// ofAttack reports whether package attack has injected the fault. Its targets, such as "pid:4711", may be any client or server.
+func (i injection) ofAttack() bool { return strings.Contains(i.node, ":") }
+
+// precedes reports whether the fault began before the lease was granted. A run starts its faults on grants, so a fault just after
+// a grant is no cause of it. The times of an attack are less exact.
+func (i injection) precedes(l *lease) bool { return i.from <= l.granted || i.ofAttack() }
+
+// heldBack reports whether the fault may have held back the reply that granted the lease. If the client has logged its attempt,
+// that must have begun before the fault ended.
+func (i injection) heldBack(l *lease) bool {
+	began := l.asked == l.granted || l.asked < i.to
+	return i.kind == experiment.CutReply && began && (i.client == "" || i.client == l.id.Client) && i.from < l.granted && l.granted-wakeUp <= i.to
 }
 
 // affects reports whether the fault was in effect between the two grants, and could affect the first client. The harness

@@ -26,6 +26,10 @@ type lease struct {
 	// until is when the lease expires, or 0 if that is not known.
 	until time.Duration
 	ttl   time.Duration
+	// expiries are the earlier values of until and ttl, which renewals have replaced.
+	expiries []expiry
+	// provenRenewal is the earliest time at which the last renewal can have happened, or 0.
+	provenRenewal time.Duration
 	// seen are the times of the lease's events after the grant.
 	seen   []time.Duration
 	writes []write
@@ -44,12 +48,21 @@ type lease struct {
 	delayed bool
 }
 
+// An expiry is when a lease was due to expire, until a renewal replaced it.
+type expiry struct{ until, ttl, replaced time.Duration }
+
+// A leaseEnd is the line that ends a lease. A program may delete the key after either "released" or "lost".
+type leaseEnd struct {
+	lease *lease
+	at    time.Duration
+}
+
 // A lockLeases has the leases of one lock.
 type lockLeases struct {
 	name   string
 	leases []*lease
-	// releases are the leases that were released, in that order.
-	releases []*lease
+	// ends are the releases and losses of the leases, in the order of time.
+	ends []leaseEnd
 	// firstGap is the first gap in the lock's lines. lostLines and unknownPermits are gaps that concern all its leases.
 	firstGap, lostLines, unknownPermits *gap
 }
@@ -114,13 +127,24 @@ func (l *lease) extend(e *experiment.Event) {
 	}
 }
 
+// expiryAt returns the expiry that was in force at the given time.
+func (l *lease) expiryAt(at time.Duration) expiry {
+	if i, _ := slices.BinarySearchFunc(l.expiries, at+1, func(e expiry, at time.Duration) int { return cmp.Compare(e.replaced, at) }); i < len(l.expiries) {
+		return l.expiries[i]
+	}
+	return expiry{until: l.until, ttl: l.ttl}
+}
+
 func (l *lease) add(e *experiment.Event, pauses pauses) {
 	switch e.Kind {
 	case experiment.Released:
 		return // it has the time of ReleaseInvoked
 	case experiment.Extended:
+		l.expiries = append(l.expiries, expiry{until: l.until, ttl: l.ttl, replaced: e.At})
 		l.extend(e)
-		l.confirm(e, &l.renewed, pauses)
+		if l.confirm(e, &l.renewed, pauses); l.perhaps != e.At {
+			l.provenRenewal = e.At - e.Began
+		}
 	case experiment.Observed:
 		if e.Held {
 			l.confirm(e, &l.checked, pauses)
@@ -133,7 +157,7 @@ func (l *lease) add(e *experiment.Event, pauses pauses) {
 	case experiment.Lost:
 		l.lose(e, pauses)
 	case experiment.ReleaseInvoked:
-		l.ended, l.released, l.step, l.lock.releases = true, e.At, e.At, append(l.lock.releases, l)
+		l.ended, l.released, l.step, l.lock.ends = true, e.At, e.At, append(l.lock.ends, leaseEnd{l, e.At})
 		if e.Held {
 			l.last = e.At
 		}
@@ -156,6 +180,7 @@ func (l *lease) lose(e *experiment.Event, pauses pauses) {
 	if l.ended = true; e.Err != "" { // the harness has killed the client
 		return
 	}
+	l.lock.ends = append(l.lock.ends, leaseEnd{l, e.At})
 	l.lost, l.delayed = e.At, pauses.delayed(l.id.Client, 0, l.granted)
 	if p := pauses.between(l.id.Client, l.last, e.At); p != nil {
 		l.lost = p.from

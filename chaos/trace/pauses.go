@@ -3,7 +3,6 @@ package trace
 import (
 	"math"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/quorumlock/quorumlock/chaos/experiment"
@@ -20,11 +19,10 @@ const wakeUp = time.Second
 // pauses are the injected pauses that may have hit clients.
 type pauses []injection
 
-// pausesOf returns the pauses of clients, and those of package attack. The targets of an attack, such as "pid:4711", may be
-// any client.
+// pausesOf returns the pauses of clients, and those of package attack.
 func pausesOf(h experiment.History) pauses {
 	return slices.DeleteFunc(injectionsOf(h), func(i injection) bool {
-		attacks := i.kind == experiment.Pause && strings.Contains(i.node, ":")
+		attacks := i.kind == experiment.Pause && i.ofAttack()
 		return i.kind != experiment.StopClient && !attacks || i.to == math.MaxInt64
 	})
 }
