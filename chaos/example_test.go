@@ -15,7 +15,10 @@ import (
 // Test your own handler under the lock, while nodes are paused and replies are lost. In a test, run it inside
 // testing/synctest.Test: then it takes no real time, and the same seed usually repeats the run.
 func ExampleRun() {
-	charge := func(held *experiment.Held) { held.Observe() } // your work; Observe records whether the lease is valid
+	charge := func(ctx context.Context, c *experiment.Client, held *experiment.Held) {
+		c.Sleep(ctx, 5*time.Millisecond)        // your work
+		held.WriteRegister(experiment.Unfenced) // wherever your work writes, so that NoStaleWrites sees it
+	}
 
 	s := experiment.Scenario{
 		Name: "charging", About: "invoices are charged by one process at a time",
@@ -25,7 +28,7 @@ func ExampleRun() {
 			{Kind: experiment.DropReply, On: experiment.Acquired, For: 50 * time.Millisecond, Nodes: []int{2}},
 		},
 		For: 500 * time.Millisecond, Calm: 100 * time.Millisecond,
-		Holds: []experiment.Invariant{judge.WellFormed, judge.MutualExclusion},
+		Holds: []experiment.Invariant{judge.WellFormed, judge.MutualExclusion, judge.NoStaleWrites(0)},
 		Least: experiment.Coverage{Acquired: 5, Faults: map[experiment.FaultKind]int{experiment.Pause: 1}},
 	}
 	s.Load.Clients, s.Load.Locks = 3, []string{"invoice:42"}
@@ -35,7 +38,7 @@ func ExampleRun() {
 			if err != nil {
 				continue // another client has the lock
 			}
-			charge(held)
+			charge(ctx, c, held)
 			_ = held.Release(context.WithoutCancel(ctx)) // the history has the result
 		}
 	}
@@ -51,5 +54,6 @@ func ExampleRun() {
 	// Output:
 	// well-formed held: true
 	// mutual-exclusion held: true
+	// no-stale-write held: true
 	// enough coverage: true
 }

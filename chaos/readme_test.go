@@ -1,6 +1,8 @@
 package chaos_test
 
 import (
+	"context"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -42,4 +44,60 @@ func TestSimulatedReadmeScenario_Passes(t *testing.T) {
 			t.Errorf("%s%d events", textOf(t, report), len(history))
 		}
 	})
+}
+
+// chargingWith returns the scenario charging, in which the clients run your handler under the lock.
+func chargingWith(handler func(context.Context, *experiment.Client, *experiment.Held)) experiment.Scenario {
+	s := charging()
+	s.Holds = append(s.Holds, judge.NoStaleWrites(0))
+	s.Load.Work = func(ctx context.Context, c *experiment.Client) {
+		for c.Sleep(ctx, 10*time.Millisecond) {
+			held, err := c.Acquire(ctx, "invoice:42", experiment.Terms{TTL: time.Second})
+			if err != nil {
+				continue
+			}
+			handler(ctx, c, held)
+			_ = held.Release(context.WithoutCancel(ctx)) // the history has the result
+		}
+	}
+	return s
+}
+
+// slowCharge outlasts its lease, so the scenario fails.
+func slowCharge(ctx context.Context, c *experiment.Client, held *experiment.Held) {
+	c.Sleep(ctx, 2500*time.Millisecond)     // your work
+	held.WriteRegister(experiment.Unfenced) // wherever your work writes
+}
+
+func TestSimulatedReadmeRecipe_ConvictsHandlersThatWriteAfterTheirLease(t *testing.T) {
+	skipUnderRace(t)
+	charge := func(fencing experiment.Fencing) func(context.Context, *experiment.Client, *experiment.Held) {
+		return func(ctx context.Context, c *experiment.Client, held *experiment.Held) {
+			held.ReadRegister(fencing)
+			c.Sleep(ctx, 200*time.Millisecond)
+			held.WriteRegister(fencing)
+		}
+	}
+	for name, tc := range map[string]struct {
+		scenario  experiment.Scenario
+		convicted bool
+	}{
+		"slow":                   {chargingWith(slowCharge), true},
+		"slow, without a pause":  {chargingWith(slowCharge).Without(experiment.StopClient), true},
+		"quick":                  {chargingWith(charge(experiment.Unfenced)), true},
+		"quick, without a pause": {chargingWith(charge(experiment.Unfenced)).Without(experiment.StopClient), false},
+		"fenced":                 {chargingWith(charge(experiment.Fenced)), false},
+	} {
+		for seed := range uint64(2) {
+			synctest.Test(t, func(t *testing.T) {
+				report, _, err := chaos.Run(t.Context(), tc.scenario, sim.NewMemory(seed, sim.Network{}), experiment.Settings{Seed: seed})
+				if err != nil {
+					t.Fatal(err)
+				}
+				if text := textOf(t, report); report.OK() == tc.convicted || strings.Contains(text, "BROKEN    no-stale-write") != tc.convicted {
+					t.Errorf("%s: want a stale write: %t\n%s", name, tc.convicted, text)
+				}
+			})
+		}
+	}
 }

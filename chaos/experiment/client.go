@@ -281,8 +281,9 @@ func (h *Held) Context() context.Context { return h.lease.Context() }
 // Remaining returns how long the lease is still valid. It records nothing, see Observe.
 func (h *Held) Remaining() time.Duration { return max(h.lease.Remaining(), 0) }
 
-// Observe reports whether the lease is still valid, and records the answer. Call it before and after the work that
-// the lock protects: the checks only know that a lease was valid from the events that record it.
+// Observe reports whether the lease is still valid, and records the answer. The checks only know that a lease
+// was valid from the events that record it, so they miss work that goes on after its expiry. To check that work, use
+// [Held.WriteRegister] and the invariant judge.NoStaleWrites.
 func (h *Held) Observe() bool {
 	h.client.waitWhileHalted()
 	return h.client.recorder.Observe(h.base.as(Observed), h.lease.Remaining)
