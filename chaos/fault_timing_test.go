@@ -1,6 +1,7 @@
 package chaos_test
 
 import (
+	"context"
 	"slices"
 	"testing"
 	"time"
@@ -19,7 +20,7 @@ func TestScenarioApart_PostponesFaultUntilEarlierFaultsEnd(t *testing.T) {
 		experiment.Fault{Kind: experiment.Cut, Nodes: []int{1}, At: at(3), For: at(1)}, // starts during the first fault
 		experiment.Fault{Kind: experiment.Pause, Nodes: []int{2}, At: at(7), For: at(4)},
 		experiment.Fault{Kind: experiment.Pause, Nodes: []int{0}, At: at(12), For: at(4)},
-		experiment.Fault{Kind: experiment.Wipe, Nodes: []int{0}, On: experiment.Acquired, At: at(1)}, // reactive faults are not postponed
+		experiment.Fault{Kind: experiment.Wipe, Nodes: []int{0}, On: experiment.Acquired, At: at(1)}, // a reactive fault does not wait for these
 	)
 	s.For, s.Apart, s.Holds, s.Least = at(18), at(3), []experiment.Invariant{judge.WellFormed}, experiment.Coverage{}
 	_, h := simulators[0].play(t, 1, s, sim.Network{})
@@ -47,14 +48,35 @@ func TestScenarioApart_PostponesFaultUntilEarlierFaultsEnd(t *testing.T) {
 	}
 }
 
-func TestAwaitGrant_PostponesAFaultUntilALockIsAcquired(t *testing.T) {
+func TestAwaitGrant_PostponesAFaultUntilALockIsAcquiredOrReleased(t *testing.T) {
 	const planned = 333 * time.Millisecond
-	s := contentionScenario(experiment.Fault{Kind: experiment.Pause, Nodes: []int{0}, At: planned, For: 100 * time.Millisecond, AwaitGrant: time.Minute})
-	s.Holds, s.Least = []experiment.Invariant{judge.WellFormed}, experiment.Coverage{}
+	for fault, trigger := range map[experiment.FaultKind]experiment.Kind{experiment.Pause: experiment.Acquired, experiment.CutReply: experiment.ReleaseInvoked} {
+		s := contentionScenario(experiment.Fault{Kind: fault, Nodes: []int{0}, At: planned, For: 100 * time.Millisecond, AwaitGrant: time.Minute})
+		s.Holds, s.Least = []experiment.Invariant{judge.WellFormed}, experiment.Coverage{}
+		_, h := simulators[0].play(t, 1, s, sim.Network{})
+		i := slices.IndexFunc(h, func(e experiment.Event) bool { return e.Kind == trigger && e.At > planned })
+		if got := faultStarts(h); i < 0 || !slices.Equal(got, []time.Duration{h[i].At.Round(time.Millisecond)}) {
+			t.Errorf("%s began at %v, want it at the first event %s after %v", fault, got, trigger, planned)
+		}
+	}
+}
+
+// The first grant comes after both faults are due. It must not start both.
+func TestScenarioApart_KeepsReactiveFaultsFromSharingAnEvent(t *testing.T) {
+	const length = 200 * time.Millisecond
+	s := contentionScenario(
+		experiment.Fault{Kind: experiment.StopClient, On: experiment.Acquired, For: length},
+		experiment.Fault{Kind: experiment.StopClient, On: experiment.Acquired, At: length, For: length},
+	)
+	work := s.Load.Work
+	s.Load.Work = func(ctx context.Context, c *experiment.Client) {
+		c.Sleep(ctx, 2*length)
+		work(ctx, c)
+	}
+	s.For, s.Apart, s.Holds, s.Least = 10*time.Second, time.Minute, []experiment.Invariant{judge.WellFormed}, experiment.Coverage{}
 	_, h := simulators[0].play(t, 1, s, sim.Network{})
-	grant := slices.IndexFunc(h, func(e experiment.Event) bool { return e.Kind == experiment.Acquired && e.At > planned })
-	if got := faultStarts(h); grant < 0 || !slices.Equal(got, []time.Duration{h[grant].At.Round(time.Millisecond)}) {
-		t.Errorf("faults began at %v, want one at the first grant after %v", got, planned)
+	if got := faultStarts(h); len(got) != 2 || got[1] < got[0]+length {
+		t.Errorf("faults began at %v, want the second after the end of the first", got)
 	}
 }
 

@@ -10,35 +10,6 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/judge"
 )
 
-// A holding is the period from a client's grant to its release or loss. Without either, it lasts until the lease expires.
-type holding struct {
-	client, lock string
-	from, to     time.Duration
-	ttl          time.Duration
-	// killed is true if the harness has ended the period by killing the client.
-	killed bool
-}
-
-func holdings(h experiment.History) (list []holding) {
-	open := make(map[experiment.LeaseID]int)
-	for _, e := range h {
-		i, isOpen := open[e.ID()]
-		switch {
-		case e.Kind == experiment.Acquired && !isOwn(e.Name):
-			open[e.ID()], list = len(list), append(list, holding{client: e.Client, lock: e.Name, from: e.At, to: e.At + e.Remaining, ttl: e.Remaining})
-		case !isOpen:
-		case e.Kind == experiment.ReleaseInvoked || e.Kind == experiment.Lost:
-			list[i].to, list[i].killed = e.At, e.Err != ""
-			delete(open, e.ID())
-		case e.Kind == experiment.Extended:
-			list[i].to = e.At + e.Remaining
-		case e.Held:
-			list[i].to = max(list[i].to, e.At)
-		}
-	}
-	return list
-}
-
 // hits reports whether the fault took effect during the holding. A fault is recorded before it takes effect, so a client may
 // still release its lock just after the start of its pause or kill.
 func (f interval) hits(held holding) bool {
@@ -50,7 +21,9 @@ func (f interval) hits(held holding) bool {
 		middle := f.from + (f.to-f.from)/2
 		return held.from <= middle && middle <= held.to
 	case experiment.KillClient:
-		return held.killed && f.from <= held.to && held.to <= f.to
+		return held.end == killed && f.from <= held.to && held.to <= f.to
+	case experiment.CutReply: // it starts just after a release
+		return held.from <= f.to && f.from <= held.to+takeover
 	}
 	return held.from <= f.to && f.from <= held.to
 }
@@ -74,15 +47,17 @@ func (f interval) reached(h experiment.History) bool {
 
 // Why a fault does not count as coverage.
 const (
-	missUnreached = "did not reach the program"
-	missNoLock    = "hit the program while it held no lock"
-	missTTL       = "ended before the lock's TTL had passed"
-	missNoLoss    = "lost no lock that was still held afterward"
-	// missFinished does not keep a scenario from passing: a program that always finishes within its TTL is correct.
+	missUnreached  = "did not reach the program"
+	missNoLock     = "hit the program while it held no lock"
+	missNoRival    = "hit no lock that the clients competed for"
+	missTTL        = "ended before the lock's TTL had passed"
+	missNoTakeover = "ended before another client acquired the lock"
+	missNoLoss     = "lost no lock that another client then tried to acquire while it was held"
+	// missFinished does not keep a scenario from passing if the program always finishes within its TTL, which is correct.
 	missFinished = "hit a holder that finished before its lock could expire"
 )
 
-// miss returns why the fault does not count as coverage, or "" if it does.
+// miss returns why the fault does not count as coverage, or "" if the history shows that it could have exposed a bug.
 func (f interval) miss(h experiment.History, held []holding, onlyAvailability bool) string {
 	if !f.reached(h) {
 		return missUnreached
@@ -91,85 +66,107 @@ func (f interval) miss(h experiment.History, held []holding, onlyAvailability bo
 		return e.Kind == experiment.Promoted && e.Node == f.node && f.from <= e.At && e.At <= f.to
 	})
 	if promotion >= 0 && f.kind != experiment.SplitBrain {
-		if f.losesGrant(&h[promotion], held) {
-			return ""
-		}
-		return missNoLoss
+		return unless(f.losesGrant(h, &h[promotion], held), missNoLoss)
 	}
 	hit := slices.DeleteFunc(slices.Clone(held), func(l holding) bool { return !f.hits(l) })
 	switch {
 	case len(hit) == 0:
 		return missNoLock
-	case losesKeys(f.kind) && !onlyAvailability && !f.testsGuard(hit, held):
-		return missNoLoss
-	case f.client == "" || f.kind == experiment.KillClient:
-		return ""
-	}
-	return f.missOfExpiry(hit)
-}
-
-// missOfExpiry returns why a pause or a partition of a holder has not made one of its locks expire, or "" if it has.
-func (f interval) missOfExpiry(hit []holding) string {
-	switch {
-	case !slices.ContainsFunc(hit, func(l holding) bool { return l.ttl < f.to-f.from }):
-		return missTTL
-	case !slices.ContainsFunc(hit, func(l holding) bool { return l.to-l.from > l.ttl*9/10 }): // a careful holder gives up a little early
-		return missFinished
+	case f.isolatesHolder():
+		return f.missOfExpiry(hit)
+	case !slices.ContainsFunc(hit, holding.passedOn):
+		return missNoRival
+	case losesKeys(f.kind) && !onlyAvailability:
+		return unless(f.testsGuard(hit, held), missNoLoss)
+	case f.kind == experiment.SplitBrain:
+		return unless(slices.ContainsFunc(hit, func(l holding) bool { return inDemand(l.lock, held) }), missNoRival)
 	}
 	return ""
 }
 
-// testsGuard reports whether a server that has lost its keys returned while a lost lock was still held. It also returns true
-// if the program then got no lock for a TTL, because such a quarantine is a correct way to survive.
-func (f interval) testsGuard(lost, held []holding) bool {
-	return slices.ContainsFunc(lost, func(l holding) bool {
-		granted := slices.ContainsFunc(held, func(next holding) bool { return f.to < next.from && next.from < f.to+l.ttl*9/10 })
-		return l.from <= f.to && l.atRisk(f.to+takeover, held) || !granted
-	})
-}
-
-// takeover is how long after a promotion or a restart a lost lock must still be held, so that another client has time to acquire it.
-const takeover = 500 * time.Millisecond
-
-// takenOver returns when other clients could acquire the locks that were lost at the given time. That is not before the next grant,
-// which shows that they have found the new primary, unless they got none for a TTL, as in a quarantine.
-func takenOver(loss time.Duration, held []holding) time.Duration {
-	next := slices.IndexFunc(held, func(l holding) bool { return l.from > loss })
-	if next >= 0 && held[next].from < loss+held[next].ttl*9/10 {
-		return max(loss+takeover, held[next].from)
+// unless returns the reason, or "" if the fault counts.
+func unless(counts bool, reason string) string {
+	if counts {
+		return ""
 	}
-	return loss + takeover
+	return reason
 }
 
-// atRisk reports whether a lost lock was held until the given time, or was granted again while it was held.
-func (l holding) atRisk(until time.Duration, held []holding) bool {
-	return l.to >= until || slices.ContainsFunc(held, func(next holding) bool { return next.lock == l.lock && l.from < next.from && next.from < l.to })
+// isolatesHolder reports whether the fault keeps one client from renewing its locks, while the others reach the servers.
+func (f interval) isolatesHolder() bool {
+	return f.kind == experiment.StopClient || f.kind == experiment.Cut && f.client != ""
 }
 
-// losesGrant reports whether the promotion, or the return of a failback, has lost a lock that was still held. It also returns
-// true if the lock waits for replicas and has granted nothing that could be lost, because that is a correct way to survive.
-func (f interval) losesGrant(promotion *experiment.Event, held []holding) bool {
+// testsSafety reports whether the fault is of a kind that can give a lock two holders.
+func (f interval) testsSafety() bool {
+	return f.isolatesHolder() || losesKeys(f.kind) || f.kind.Topology() != experiment.Independent
+}
+
+// missOfExpiry returns why a pause or a partition of a holder has not passed one of its locks to another client before the holder
+// had finished, or "" if it has. The TTL only selects the reason, because a program may use another one than it logs.
+func (f interval) missOfExpiry(hit []holding) string {
+	has := func(is func(holding) bool) bool { return slices.ContainsFunc(hit, is) }
+	switch {
+	case has(func(l holding) bool { return l.takenBefore(f.to) && (l.end != released || l.takenBefore(l.to)) }):
+		return ""
+	case has(func(l holding) bool { return l.takenBefore(f.to) && !l.takenBefore(l.from+l.ttl*9/10) }): // not by an ordinary release
+		return missFinished
+	case !has(func(l holding) bool { return l.ttl < f.to-f.from }):
+		return missTTL
+	}
+	return missNoTakeover
+}
+
+// testsGuard reports whether another client acquired a lock that a server had lost, while that lock was still held. It also returns
+// true for a quarantine, which is a correct way to survive.
+func (f interval) testsGuard(hit, held []holding) bool {
+	return slices.ContainsFunc(hit, func(l holding) bool { return l.takenBefore(l.to) || l.quarantined(f.to, held) })
+}
+
+// quarantined reports whether no client got any lock for a TTL after the lease was lost, although they competed for its lock.
+func (l holding) quarantined(loss time.Duration, held []holding) bool {
+	length := max(l.ttl, ttl) * 9 / 10 // a shorter gap may only be the time to reconnect
+	granted := slices.ContainsFunc(held, func(next holding) bool { return loss < next.from && next.from < loss+length })
+	return !granted && inDemand(l.lock, held)
+}
+
+// losesGrant reports whether the promotion, or the return of a failback, has lost a lock that another client then acquired while it was
+// held. It also returns true for the two correct ways to survive: a quarantine, and waiting for replicas.
+func (f interval) losesGrant(h experiment.History, promotion *experiment.Event, held []holding) bool {
 	waits := promotion.Count > 0
-	lost := func(from, to time.Duration) bool {
-		until := to // a lock that waits does not depend on being slow to take over
-		if !waits {
-			until = takenOver(to, held)
+	// Keys that outlast the stall remain on the replica, which then refuses their locks as if it were in quarantine.
+	staleKeys := slices.ContainsFunc(h, func(e experiment.Event) bool { return e.Kind == experiment.Found && f.from <= e.At && e.At <= f.to })
+	survives := func(l holding, loss time.Duration) bool {
+		if waits { // such a lock does not depend on being slow to take over
+			return l.to >= loss && inDemand(l.lock, held)
 		}
-		return slices.ContainsFunc(held, func(l holding) bool { return from <= l.from && l.from <= to && l.atRisk(until, held) })
+		return l.to >= loss+takeover && !staleKeys && l.quarantined(loss, held)
+	}
+	loses := func(from, to time.Duration) bool {
+		return slices.ContainsFunc(held, func(l holding) bool {
+			return from <= l.from && l.from <= to && (l.takenBefore(l.to) || survives(l, to))
+		})
 	}
 	stall := promotion.At - promotion.Remaining
-	granted := slices.ContainsFunc(held, func(l holding) bool { return stall+replicationLag <= l.from && l.from <= promotion.At })
-	return lost(stall, promotion.At) || f.kind == experiment.Failback && lost(promotion.At, f.to) ||
-		waits && (!granted || f.kind.Topology() == experiment.Replicated)
+	return loses(stall, promotion.At) || f.kind == experiment.Failback && loses(promotion.At, f.to) || waits && f.waitingPreventsLoss(promotion, held)
 }
 
-// discountMisses removes from the coverage the faults that put no held lock at risk, and lists them in Missed. It returns the
-// number of faults that let the scenario pass.
+// waitingPreventsLoss reports whether a lock that waits for replicas has granted nothing that the promotion could lose, although
+// the clients competed for it.
+func (f interval) waitingPreventsLoss(promotion *experiment.Event, held []holding) bool {
+	stall := promotion.At - promotion.Remaining
+	granted := slices.ContainsFunc(held, func(l holding) bool { return stall+replicationLag <= l.from && l.from <= promotion.At })
+	return (!granted || f.kind.Topology() == experiment.Replicated) && slices.ContainsFunc(held, func(l holding) bool { return inDemand(l.lock, held) })
+}
+
+// discountMisses removes from the coverage the faults that could not have exposed a bug, and lists them in Missed. It returns the
+// number of faults that let the scenario pass. Unless the scenario tests only availability, these must be able to give a lock two holders.
 func (r *Run) discountMisses(h experiment.History) (total int) {
 	held, hits := holdings(h), make(map[experiment.FaultKind]int)
+	renews := slices.ContainsFunc(held, holding.outlastsTTL)
 	for _, f := range intervals(h) {
 		reason := f.miss(h, held, r.OnlyAvailability)
-		if reason == "" || reason == missFinished {
+		if (reason == "" || reason == missFinished && !renews) && (r.OnlyAvailability || f.testsSafety()) {
 			total++
 		}
 		if reason == "" {
@@ -191,7 +188,7 @@ func (r *Run) addCoverage(p Plan, s experiment.Scenario, h experiment.History) {
 	}
 	switch {
 	case p.Servers > 0:
-		r.addDoubts(h, s.Load.TTL)
+		r.addDoubts(h, s.Load)
 	case slices.ContainsFunc(h, losesGrant):
 		if r.discountMisses(h) == 0 {
 			r.Report.Short = append(r.Report.Short, "failovers that lost a held lock: 0, want at least 1")

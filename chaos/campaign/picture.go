@@ -128,7 +128,7 @@ func newPicture(s experiment.Scenario, nodes, clients []string, h experiment.His
 		return Picture{}
 	}
 	faults := intervals(h)
-	p := Picture{Lasted: h[len(h)-1].At.Microseconds(), Locks: s.Load.Locks}
+	p := Picture{Lasted: h[len(h)-1].At.Microseconds(), Locks: drawnLocks(s.Load.Locks, h)}
 	for _, e := range h {
 		if e.Kind == experiment.Healed {
 			p.Healed = e.At.Microseconds()
@@ -138,7 +138,7 @@ func newPicture(s experiment.Scenario, nodes, clients []string, h experiment.His
 		p.Nodes = append(p.Nodes, nodeLane(name, h, faults))
 	}
 	for _, name := range clients {
-		p.Clients = append(p.Clients, clientLane(name, s.Load.Locks, h, faults))
+		p.Clients = append(p.Clients, clientLane(name, p.Locks, h, faults))
 	}
 	asked := soloAttempts(h, faults)
 	p.Bands = bands(faults)
@@ -149,6 +149,22 @@ func newPicture(s experiment.Scenario, nodes, clients []string, h experiment.His
 	p.Overlaps, p.Marks = overlaps(s, h), marks(s, h)
 	p.Latency = buckets(asked)
 	return p
+}
+
+// drawnLocks returns the scenario's locks, or the locks that were granted if a program uses names of its own.
+func drawnLocks(ofScenario []string, h experiment.History) []string {
+	granted := make(map[string]bool)
+	for _, l := range holdings(h) {
+		granted[l.lock] = true
+	}
+	names := slices.Sorted(maps.Keys(granted))
+	for _, name := range ofScenario {
+		delete(granted, name)
+	}
+	if len(granted) > 0 {
+		return names
+	}
+	return ofScenario
 }
 
 // measure sets the latencies before, during and after the fault.
@@ -167,13 +183,19 @@ func span(from, to time.Duration, state, text string) Span {
 	return Span{From: from.Microseconds(), To: to.Microseconds(), State: state, Text: text}
 }
 
+// startsApart reports whether two overlapping faults of a kind are separate ones, given the time between their starts. Pauses of
+// clients may overlap, because each starts on a grant.
+func startsApart(kind experiment.FaultKind, between time.Duration) bool {
+	return kind.Target() == experiment.TargetClients && between >= time.Second
+}
+
 // bands returns the faults. Simultaneous faults of the same kind are one band with several victims.
 func bands(faults []interval) []Band {
 	var list []Band
 	for _, f := range faults {
 		from, to := f.from.Microseconds(), f.to.Microseconds()
 		last := len(list) - 1
-		if last < 0 || list[last].Kind != string(f.kind) || from > list[last].To {
+		if last < 0 || list[last].Kind != string(f.kind) || from > list[last].To || startsApart(f.kind, time.Duration(from-list[last].From)*time.Microsecond) {
 			list = append(list, Band{From: from, To: to, Kind: string(f.kind)})
 			last++
 		}

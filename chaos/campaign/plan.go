@@ -15,6 +15,8 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/judge"
 	"github.com/quorumlock/quorumlock/chaos/load"
 	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/quorum"
+	"github.com/quorumlock/quorumlock/quorum/redisnode"
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
@@ -216,13 +218,39 @@ func (e entry) options() []redlock.Option {
 // bootstrap ends the quarantine of the new servers before the first client starts. It is not repeated after a restart.
 // An external program may use this project's lock, and any other lock ignores the record that bootstrap leaves.
 func (e entry) bootstrap(ctx context.Context, servers []*redis.Options) error {
-	locker, err := e.lockTopology().NewLocker(ctx, servers, append(e.options(), redlock.WithEvenNodes())...)
+	locker, err := newQuietLocker(e.lockTopology(), servers, append(e.options(), redlock.WithEvenNodes()))
 	if err != nil {
 		return err
 	}
 	// Bootstrap gives the servers one second, which a busy machine can exceed.
 	err = wait.Until(ctx, bootstrapLimit, func(ctx context.Context) error { return locker.Bootstrap(ctx, redlock.Forced()) })
 	return errors.Join(err, locker.Close())
+}
+
+// newQuietLocker returns a Locker that logs no warnings about its deployment. They would be about the harness's temporary servers,
+// and read like findings.
+func newQuietLocker(topology experiment.Topology, servers []*redis.Options, opts []redlock.Option) (*redlock.Locker, error) {
+	var addrs []string
+	for _, server := range servers {
+		addrs = append(addrs, server.Addr)
+	}
+	var list []quorum.Node
+	for _, url := range topology.URLs(addrs) {
+		endpoint, err := redisnode.ParseEndpoint(url)
+		if err != nil {
+			return nil, err
+		}
+		node, err := endpoint.NewNode(clock.System()) // it does no I/O, so an unused node needs no Close
+		if err != nil {
+			return nil, err
+		}
+		list = append(list, node)
+	}
+	locker, err := redlock.NewWithNodes(list, opts...)
+	for _, node := range list {
+		node.(*redisnode.Node).OnWarning(nil)
+	}
+	return locker, err
 }
 
 // guaranteedFaults returns the first third of the faults, for which there is enough time even if servers take long to restart.

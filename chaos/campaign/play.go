@@ -113,7 +113,7 @@ func (stage Stage) play(ctx context.Context, p Plan, s experiment.Scenario, w *w
 		run.Err = err.Error()
 	}
 	run.addCoverage(p, s, h)
-	if programs, ok := cluster.(interface{ OutputTail() []string }); ok && stalled(h, s.Load.TTL) {
+	if programs, ok := cluster.(interface{ OutputTail() []string }); ok && whyStuck(h, s.Load) != "" {
 		run.Output = programs.OutputTail()
 	}
 	if stage.Check != nil && err == nil {

@@ -83,7 +83,7 @@ func endangersHolder(f experiment.Fault, nodes int) bool {
 
 // addDoubts adds to the run of a program what its invariants do not report: suspected violations, faults that show nothing,
 // and a program that does not recover.
-func (r *Run) addDoubts(h experiment.History, ttl time.Duration) {
+func (r *Run) addDoubts(h experiment.History, load experiment.Load) {
 	hits := r.discountMisses(h)
 	r.Assumed = trace.Assumptions(h, trace.DefaultClockError)
 	if r.Err != "" || slices.ContainsFunc(r.Report.Verdicts, func(v judge.Verdict) bool { return !v.OK() && !strings.HasPrefix(v.About, CheckPrefix) }) {
@@ -91,42 +91,45 @@ func (r *Run) addDoubts(h experiment.History, ttl time.Duration) {
 	}
 	if suspicion := trace.Doubt(h, trace.DefaultClockError); suspicion != "" {
 		r.Doubt, r.Picture.Suspected = suspicion, suspected(h, trace.DefaultClockError)
-	} else if why := r.whyUntested(h, hits, ttl); why != "" {
-		r.Doubt = why + maxTTLAdvice(h, ttl)
+	} else if why := r.whyUntested(h, hits, load); why != "" {
+		r.Doubt = why + maxTTLAdvice(h, load.TTL)
 	}
 }
 
 // whyUntested returns why a run without violations does not clear the program, or "". hits is the number of faults that count.
-func (r *Run) whyUntested(h experiment.History, hits int, ttl time.Duration) string {
-	switch {
-	case stalled(h, ttl):
-		return "no client got a lock after the last fault"
+func (r *Run) whyUntested(h experiment.History, hits int, load experiment.Load) string {
+	held := holdings(h)
+	switch stuck := whyStuck(h, load); {
+	case stuck != "":
+		return stuck
+	case !slices.ContainsFunc(held, holding.passedOn):
+		return "no lock ever passed from one client to another: " + remedy(h, held, load)
 	case hits == 0 && len(r.Report.Least.Faults) > 0:
-		return "no fault put a held lock at risk: make the program lock on the servers in REDIS_URL or CHAOS_SERVERS with the TTL " +
-			"in CHAOS_TTL_MS, hold each lock for longer, or raise --for"
+		return "no fault put a held lock at risk: " + remedy(h, held, load)
 	case len(r.Report.Short) > 0:
 		return "too little coverage: " + strings.Join(r.Report.Short, "; ") + ": raise --for"
 	}
 	return ""
 }
 
-// stalled reports whether the run was completed, and no program got a lock after its last fault. A lease from before counts only
-// if it lasts for another TTL, which takes a renewal. A stall is no violation: a correct lock may refuse grants for a long
-// time, or a busy machine may make its requests time out.
-func stalled(h experiment.History, ttl time.Duration) bool {
-	var lastFault time.Duration
-	completed, recovered := false, false
-	for _, e := range h {
-		switch {
-		case e.Kind == experiment.FaultEnded:
-			lastFault, recovered = e.At, false
-		case e.Kind == experiment.Ended:
-			completed = true
-		case e.Kind == experiment.Acquired, e.Held && e.At > lastFault+ttl:
-			recovered = true
-		}
+// remedy returns what to change so that the faults can expose a bug of the program.
+func remedy(h experiment.History, held []holding, load experiment.Load) string {
+	useTTL := fmt.Sprintf("give each lock the TTL in CHAOS_TTL_MS (%v)", load.TTL)
+	key := slices.IndexFunc(h, func(e experiment.Event) bool { return e.Kind == experiment.Found })
+	long := slices.IndexFunc(held, func(l holding) bool { return l.ttl > load.TTL })
+	other := slices.IndexFunc(held, func(l holding) bool { return !slices.Contains(load.Locks, l.lock) })
+	switch {
+	case len(held) > 0 && !slices.ContainsFunc(held, func(l holding) bool { return l.client != held[0].client }):
+		return fmt.Sprintf("only %s got locks, so let all %d copies of the program run at once and compete for them", held[0].client, load.Clients)
+	case other >= 0 && !inDemand(held[other].lock, held):
+		return fmt.Sprintf("the clients do not compete for locks such as %q, so use the names in CHAOS_LOCKS", truncate(held[other].lock))
+	case key >= 0:
+		return describeKey(&h[key]) + ", so " + useTTL
+	case long >= 0:
+		return fmt.Sprintf("the program logs a TTL of %v, so %s", held[long].ttl, useTTL)
 	}
-	return completed && !recovered
+	return "lock on the servers in REDIS_URL or CHAOS_SERVERS, " + useTTL + `, retry a held lock within half a second, hold each lock ` +
+		`for longer, log "lost" when the program gives up a lock, or raise --for`
 }
 
 // maxTTLAdvice returns the end of a sentence that says what to set, if the servers show that the program uses this project's

@@ -69,6 +69,7 @@ type watch struct {
 	progress   Progress
 	phase      int
 	phaseBegan time.Time
+	faultBegan time.Duration                // of the last fault that was counted
 	active     map[experiment.FaultKind]int // the targets of the faults that have not ended
 }
 
@@ -113,8 +114,8 @@ func (w *watch) See(e experiment.Event) {
 	case experiment.Lost:
 		w.progress.Lost++
 	case experiment.FaultBegan:
-		if w.active[e.Fault]++; w.active[e.Fault] == 1 {
-			w.progress.Faults++
+		if w.active[e.Fault]++; w.active[e.Fault] == 1 || startsApart(e.Fault, e.At-w.faultBegan) {
+			w.progress.Faults, w.faultBegan = w.progress.Faults+1, e.At
 		}
 	case experiment.FaultEnded:
 		w.active[e.Fault]--

@@ -46,7 +46,7 @@ type Run struct {
 	Report   judge.Report `json:"report"`
 	// OnlyAvailability is true if no fault of the scenario is designed to give the lock of a client program two holders.
 	OnlyAvailability bool `json:"only_availability,omitempty"`
-	// Output has a heading and the last lines that a client program printed, if it got no lock at all or none after the faults.
+	// Output has a heading and the last lines that a client program printed, if it got no lock at all, or a lock was stuck after the faults.
 	Output []string `json:"output,omitempty"`
 	// Doubt says why the absence of violations proves nothing, if so: a history is incomplete, or a check could not run.
 	Doubt string `json:"doubt,omitempty"`

@@ -101,7 +101,8 @@ const (
 	// Next the new one after a hand-over ("handover").
 	Changed Kind = "changed"
 	// Found: a node stored the key, with Value and Remaining, when the nodes were searched after the run. A negative
-	// Remaining means that the key has no TTL.
+	// Remaining means that the key has no TTL. For an external program, Name is the lock and Data the key. Its keys are
+	// also searched when replication stalls.
 	Found Kind = "found"
 	// Healed: all faults are over. Checks of healthy nodes start here.
 	Healed Kind = "healed"

@@ -47,14 +47,15 @@ type faultEnd struct {
 }
 
 // waitForEarlierFaults implements [Scenario].Apart: it waits until all faults that should end before f have ended,
-// and postpones f until the required gap has passed.
+// and postpones f until the required gap has passed. A reactive fault waits only for other reactive faults, and needs no gap.
+// Otherwise one late event would start several of them.
 func (p *play) waitForEarlierFaults(ctx context.Context, f *Fault, ends []faultEnd) error {
-	if p.scenario.Apart == 0 || f.On != "" {
+	if p.scenario.Apart == 0 {
 		return nil
 	}
 	begin := f.At
 	for i, other := range p.scenario.Schedule {
-		if other.On != "" || other.At >= begin || other.At+other.For > begin || other.For == 0 && !other.instant() {
+		if other.On != f.On || other.At >= begin || other.At+other.For > begin || other.For == 0 && !other.instant() {
 			continue
 		}
 		select {
@@ -69,6 +70,9 @@ func (p *play) waitForEarlierFaults(ctx context.Context, f *Fault, ends []faultE
 
 // healthyGapAfter returns how long everything must be healthy after the fault.
 func (s Scenario) healthyGapAfter(f Fault) time.Duration {
+	if f.On != "" {
+		return 0
+	}
 	if f.causesQuarantine() {
 		return s.Apart + s.Quarantine
 	}
@@ -136,7 +140,7 @@ func (p *play) waitForStart(ctx context.Context, f *Fault, end, delay time.Durat
 		if err := p.sleepUntil(ctx, f.At); err != nil || f.AwaitGrant == 0 {
 			return true, err
 		}
-		return p.awaitGrant(ctx, f.AwaitGrant, end)
+		return p.awaitGrant(ctx, f, end)
 	}
 	cause := p.firstTrigger(*f)
 	timer := time.NewTimer(end - p.cluster.Now())
@@ -153,12 +157,15 @@ func (p *play) waitForStart(ctx context.Context, f *Fault, end, delay time.Durat
 }
 
 // awaitGrant implements [Fault].AwaitGrant. It reports false if no time is left for the fault.
-func (p *play) awaitGrant(ctx context.Context, patience, end time.Duration) (bool, error) {
-	now := p.cluster.Now()
-	timer := time.NewTimer(min(patience, end-now))
+func (p *play) awaitGrant(ctx context.Context, f *Fault, end time.Duration) (bool, error) {
+	now, trigger := p.cluster.Now(), Acquired
+	if f.Kind == CutReply {
+		trigger = ReleaseInvoked
+	}
+	timer := time.NewTimer(min(f.AwaitGrant, end-now))
 	defer timer.Stop()
 	select {
-	case <-p.firstTrigger(Fault{On: Acquired, At: now}):
+	case <-p.firstTrigger(Fault{On: trigger, At: now}):
 	case <-timer.C:
 	case <-ctx.Done():
 		return false, context.Cause(ctx)

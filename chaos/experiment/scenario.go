@@ -31,7 +31,8 @@ type Scenario struct {
 	Schedule Schedule
 	// Apart is the minimum time between the end of one fault and the start of the next. A fault is postponed until
 	// all earlier ones have ended and Apart has passed, however long a real server takes to recover. Faults for which
-	// no time is left are skipped. Default: 0, each fault starts at its own time.
+	// no time is left are skipped. A reactive fault waits only until the earlier ones with the same On have ended.
+	// Default: 0, each fault starts at its own time.
 	Apart time.Duration
 	// Quarantine is added to Apart after a fault that restarts nodes, makes them lose data, or moves them to another
 	// server. The restart guard ignores the votes of such nodes for a while, so another fault could leave too few votes.

@@ -94,7 +94,7 @@ type Fault struct {
 	At time.Duration `json:"at"`
 	On Kind          `json:"on,omitempty"`
 	// AwaitGrant postpones a fault that is not reactive until any client acquires a lock, for at most this long. The fault
-	// keeps its victims.
+	// keeps its victims. [CutReply] waits for a release instead, so that it holds back the reply to the next grant.
 	AwaitGrant time.Duration `json:"await_grant,omitempty"`
 	// LoseGrant prolongs the stall of replication before a promotion, for at most this long, so that the promotion loses a
 	// grant: until the replica's copies of earlier locks have expired, and a client has then acquired one of the load's locks.

@@ -58,7 +58,7 @@ func (p *Processes) start(ctx context.Context, f experiment.Fault, v experiment.
 			p.recorder.Append(experiment.Event{Kind: experiment.FaultMissed, Fault: f.Kind, Node: n.name})
 		}
 		if f.Kind.Topology() != experiment.Independent {
-			return n.groupFault(ctx, &loss{node: n, fault: f, load: p.scenario.Load.WithDefaults(), now: p.Now, interrupted: ctx.Done()})
+			return n.groupFault(ctx, &loss{node: n, fault: f, load: p.scenario.Load.WithDefaults(), programs: p.programs, now: p.Now, interrupted: ctx.Done()})
 		}
 		return n.fault(ctx, f)
 	case experiment.TargetClients:

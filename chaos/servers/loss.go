@@ -18,6 +18,8 @@ type loss struct {
 	fault experiment.Fault
 	load  experiment.Load
 	now   func() time.Duration // the clock of the run
+	// programs is true if the clients are external programs, which may use other names and TTLs than the load's.
+	programs bool
 	// interrupted is closed if the run is canceled. The steps of a fault go on then, but they stop waiting for clients.
 	interrupted <-chan struct{}
 
@@ -32,6 +34,11 @@ func (l *loss) run(ctx context.Context, primary topology.Admin) (err error) {
 	if l.probe, err = writeProbe(ctx, primary); err != nil {
 		return err
 	}
+	if l.programs {
+		if err := l.node.recordLastingKeys(ctx, primary.Client, l.load); err != nil {
+			return err
+		}
+	}
 	before, err := waitCalls(ctx, primary)
 	if err != nil {
 		return err
@@ -42,7 +49,7 @@ func (l *loss) run(ctx context.Context, primary topology.Admin) (err error) {
 	// The replica misses the releases too. Until its keys have expired, it would refuse the locks that it has lost.
 	since, stale := l.now(), l.began+l.load.TTL
 	granted := l.node.recorder.Next(func(e experiment.Event) bool {
-		return e.Kind == experiment.Acquired && e.At >= stale && slices.Contains(l.load.Locks, e.Name)
+		return e.Kind == experiment.Acquired && e.At >= stale && (l.programs || slices.Contains(l.load.Locks, e.Name))
 	})
 	for over := false; !over; {
 		select {

@@ -193,10 +193,16 @@ func redisOptions(addresses []string) (list []*redis.Options) {
 // reach a server legitimately leaves its key there until its TTL, so Look waits for up to the load's TTL until no lock
 // is left. It ignores the lock's internal records.
 //
-// The keys of external programs have no known format, so for them Look records only [experiment.FoundMaxTTL].
+// For external programs, Look does not wait. It records [experiment.FoundMaxTTL], and only those keys that are named after a
+// lock and have no TTL, or a longer one than the load's.
 func (p *Processes) Look(ctx context.Context) error {
 	if p.programs {
-		return wait.All(len(p.nodes), func(i int) error { return p.nodes[i].recordMaxTTL(ctx) })
+		return wait.All(len(p.nodes), func(i int) error {
+			n := p.nodes[i]
+			return errors.Join(n.recordMaxTTL(ctx), askServer(ctx, n.server, func(ctx context.Context, c *redis.Client) error {
+				return n.recordLastingKeys(ctx, c, p.scenario.Load)
+			}))
+		})
 	}
 	for patience := p.Now() + p.scenario.Load.TTL + searchInterval; ; {
 		found, err := p.foundKeys(ctx)

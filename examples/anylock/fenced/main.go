@@ -45,9 +45,9 @@ func main() {
 	}
 }
 
-// work writes for one to three seconds.
+// work writes for 1.5 to 3.5 seconds, so most jobs depend on a renewal.
 func work(_ context.Context, lease *redlock.Lease) error {
-	for range 10 + rand.N(20) {
+	for range 15 + rand.N(20) {
 		if !lease.Valid() { // just after a pause, the context may not be canceled yet
 			return redlock.ErrLost
 		}

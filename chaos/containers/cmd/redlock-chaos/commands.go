@@ -18,7 +18,7 @@ var runCommand = command{
 					"`{\"time\":1797818400.123,\"event\":\"granted\",\"lock\":\"report\"}`. The time must be the current time, " +
 					"with fractions of a second. Other output is ignored. The events are listed in chaos/histories.md.",
 				"With `--out`, the output of each copy is saved in files such as `stop-client.c1.stdout` and `stop-client.c1.stderr`. If the " +
-					"program gets no lock, the end of its standard error is printed.",
+					"program gets no lock, or a lock is stuck, the end of its standard error is printed.",
 				"Pauses and kills reach every process that the command starts, including those in the background or in another " +
 					"session, and none outlives the run. They do not reach containers or the processes of other users.",
 			},
@@ -66,7 +66,8 @@ var runCommand = command{
 			"An invariant was violated, a `--check` command failed, or a scenario of the built-in clients had too few acquisitions or faults to count.",
 			"The command line is invalid.",
 			"Inconclusive: a scenario or a `--check` command could not run, the run was interrupted, or the report could not be written. "+
-				"With `--client` also: the events leave a doubt, the program got too few locks, or no fault put a held lock at risk.",
+				"With `--client` also: the events leave a doubt, the program got too few locks, no lock passed between two clients, no fault put a held lock at risk, "+
+				"or a lock was stuck after the faults.",
 		),
 	},
 }

@@ -16,22 +16,43 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
-// A cell is one program in one scenario, with the verdict that the table in fault-testing.md states.
-type cell struct{ program, scenario, verdict string }
+// A cell is one program in one scenario, with the verdict that a table in fault-testing.md states, and a part of the output.
+type cell struct{ program, scenario, verdict, says string }
 
-// The verdicts that a run must reach. The table has a third one, "sometimes", which nothing requires.
-const convicted, passes = "convicted", "passes"
+// The verdicts that a run must reach. The tables have another one, "sometimes", which nothing requires.
+const convicted, passes, cannotTell = "convicted", "passes", "cannot tell"
 
-// table returns the cells of the table in fault-testing.md.
+// rows returns the heading and the rows of the table in fault-testing.md that begins with the given columns, without markup.
+func rows(t *testing.T, start string) (list [][]string) {
+	t.Helper()
+	_, text, _ := strings.Cut(doctest.Read(t, pageFolder+"fault-testing.md"), "\n"+start)
+	text, _, _ = strings.Cut(start+text, "\n\n")
+	for row := range strings.SplitSeq(strings.NewReplacer("`", "", "*", "").Replace(text), "\n") {
+		if !strings.HasPrefix(row, "| ---") {
+			list = append(list, strings.Split(strings.Trim(row, "| "), " | "))
+		}
+	}
+	return list
+}
+
+// table returns the cells of the table of scenarios against programs.
 func table(t *testing.T) (cells []cell) {
 	t.Helper()
-	_, text, _ := strings.Cut(doctest.Read(t, pageFolder+"fault-testing.md"), "\n| Scenario |")
-	text, _, _ = strings.Cut(text, "\n\n")
-	rows := strings.Split(strings.NewReplacer("`", "", "*", "").Replace(text), "\n")
-	columns := func(row string) []string { return strings.Split(strings.Trim(row, "| "), " | ") }
-	for _, row := range rows[min(2, len(rows)):] {
-		for i, program := range columns(rows[0]) {
-			cells = append(cells, cell{program, columns(row)[0], columns(row)[i+1]})
+	list := rows(t, "| Scenario |")
+	for _, row := range list[1:] {
+		for i, program := range list[0][1:] {
+			cells = append(cells, cell{program: program, scenario: row[0], verdict: row[i+1]})
+		}
+	}
+	return cells
+}
+
+// mistakes returns the cells of the table of mistakes.
+func mistakes(t *testing.T) (cells []cell) {
+	t.Helper()
+	for _, row := range rows(t, "| Program | Mistake |")[1:] {
+		for scenario := range strings.SplitSeq(row[2], ", ") {
+			cells = append(cells, cell{program: row[0], scenario: scenario, verdict: row[3], says: row[4]})
 		}
 	}
 	return cells
@@ -48,6 +69,11 @@ func TestTable_EachScenarioConvictsOrTestsOnlyAvailability(t *testing.T) {
 	for _, c := range cells {
 		if !slices.Contains([]string{convicted, passes, "sometimes"}, c.verdict) || c.program == "fenced" && c.verdict != passes {
 			t.Errorf("%+v: invalid verdict", c)
+		}
+	}
+	for _, c := range mistakes(t) {
+		if _, err := plan.Named(c.scenario); err != nil || c.verdict != convicted && c.verdict != cannotTell {
+			t.Errorf("%+v: invalid verdict or scenario: %v", c, err)
 		}
 	}
 }
@@ -91,15 +117,19 @@ func (b bench) run(t *testing.T, args ...string) (code int, out string) {
 
 var conviction = regexp.MustCompile(`(?m)^VIOLATION [\w-]+: (mutual-exclusion|no-stale-write|token-order) at`)
 
-// reaches runs a cell once, and reports whether it has reached its verdict. A false conviction fails the test at once,
-// because no slowness of the machine explains it.
+// reaches runs a cell once, and reports whether it has reached its verdict. A false conviction, or a pass of a run that
+// can prove nothing, fails the test at once, because no slowness of the machine explains it.
 func (b bench) reaches(t *testing.T, c cell, length string, seed int) bool {
 	t.Helper()
 	code, out := b.run(t, "--client", b.client(t, c.program), "--scenario", c.scenario, "--for", length, "--seed", fmt.Sprint(seed))
 	if c.verdict == passes && conviction.MatchString(out) {
 		t.Fatalf("a program that must pass was convicted:\n%s", out)
 	}
-	reached := c.verdict == passes && code == 0 || c.verdict == convicted && code == exitBroken && conviction.MatchString(out)
+	if c.verdict == cannotTell && code == 0 {
+		t.Fatalf("a run that proves nothing has passed:\n%s", out)
+	}
+	reached := code == map[string]int{passes: 0, convicted: exitBroken, cannotTell: exitFailed}[c.verdict] &&
+		conviction.MatchString(out) == (c.verdict == convicted) && strings.Contains(out, c.says)
 	if !reached {
 		t.Logf("run %d has exit code %d:\n%s", seed, code, out)
 	}
@@ -110,6 +140,7 @@ func (b bench) reaches(t *testing.T, c cell, length string, seed int) bool {
 // sentinel is missing because a short run has only one failover, whose takeover may come after the end of the lost job.
 var shortTable = []string{
 	"setnx/wipe", "setnx/failover", "renewal/cut-holder", "unfenced/stop-client", "fenced/cut-holder", "fenced/stop-client",
+	"seconds/kill-client",
 }
 
 // attempts is how often the short form may run a case. A short run has only one or two faults, and each can miss its moment.
@@ -127,15 +158,15 @@ func eventually(t *testing.T, attempt func(n int) bool) {
 }
 
 // The full form runs each cell five times and requires its verdict in four, and runs all default scenarios on the correct
-// program. It takes about 25 minutes.
+// program. It takes about 30 minutes.
 func TestProveTable_ProgramsGetTheirVerdicts(t *testing.T) {
 	b, cases := newBench(t), make(map[string]func(*testing.T))
-	for _, c := range table(t) {
+	for _, c := range slices.Concat(table(t), mistakes(t)) {
 		name := c.program + "/" + c.scenario
 		switch {
 		case !testkit.FullRun() && slices.Contains(shortTable, name):
 			cases[name] = func(t *testing.T) { eventually(t, func(seed int) bool { return b.reaches(t, c, "9s", seed) }) }
-		case testkit.FullRun() && (c.verdict == convicted || c.verdict == passes):
+		case testkit.FullRun() && c.verdict != "sometimes":
 			cases[name] = func(t *testing.T) {
 				if missed := slices.DeleteFunc([]int{1, 2, 3, 4, 5}, func(seed int) bool { return b.reaches(t, c, "30s", seed) }); len(missed) > 1 {
 					t.Errorf("the seeds %v did not reach the verdict %q", missed, c.verdict)
@@ -145,7 +176,7 @@ func TestProveTable_ProgramsGetTheirVerdicts(t *testing.T) {
 	}
 	if testkit.FullRun() {
 		cases["fenced/all"] = func(t *testing.T) {
-			if !b.reaches(t, cell{"fenced", "all", passes}, "30s", 1) {
+			if !b.reaches(t, cell{program: "fenced", scenario: "all", verdict: passes}, "30s", 1) {
 				t.Error("the correct program did not pass the default run")
 			}
 		}
@@ -153,8 +184,9 @@ func TestProveTable_ProgramsGetTheirVerdicts(t *testing.T) {
 		t.Errorf("the table has only %d of the cells %q", len(cases), shortTable)
 	}
 	cases["a program with the default MaxTTL"], cases["a program that gets no lock"] = b.advisesOnMaxTTL, b.showsWhyNoLockWasAcquired
+	cases["a service in a Go test"] = b.checksServiceFromGo
 	var all sync.WaitGroup // t.Parallel would run only as many as there are cores, and the runs mostly wait
-	slots := make(chan struct{}, len(shortTable)+2)
+	slots := make(chan struct{}, len(shortTable)+3)
 	for name, test := range cases {
 		all.Go(func() {
 			slots <- struct{}{}

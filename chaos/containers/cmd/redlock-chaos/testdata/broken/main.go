@@ -1,10 +1,11 @@
-// Command broken has the client programs that redlock-chaos must convict, and one that it must advise. Its argument
-// selects the program. Each of them runs jobs that consist of slow writes.
+// Command broken has the client programs that redlock-chaos must convict or advise. Its argument selects the program.
+// Each of them runs jobs that consist of slow writes.
 package main
 
 import (
 	"context"
 	crand "crypto/rand"
+	"fmt"
 	"log"
 	"log/slog"
 	"math/rand/v2"
@@ -21,11 +22,17 @@ import (
 var (
 	events = slog.New(slog.NewJSONHandler(os.Stdout, nil))
 	ttl, _ = time.ParseDuration(os.Getenv("CHAOS_TTL_MS") + "ms")
+	// readTimeout is that of the connections, or 0 for the default of go-redis.
+	readTimeout time.Duration
 )
+
+const release = `return redis.call('GET', KEYS[1]) == ARGV[1] and redis.call('DEL', KEYS[1]) or 0`
 
 func main() {
 	job := map[string]func() func(context.Context, string) error{
 		"setnx": setNX, "renewal": ignoredRenewal, "unfenced": unfenced, "defaults": defaults,
+		"own-names": ownNames, "own-ttl": ownTTL, "one-copy": oneCopy, "seconds": seconds, "no-expiry": noExpiry,
+		"blind-renewal": blindRenewal, "blind-release": blindRelease, "elapsed": ignoredElapsedTime,
 	}[os.Args[1]]()
 	names := strings.Split(os.Getenv("CHAOS_LOCKS"), ",")
 	for {
@@ -73,6 +80,89 @@ func ignoredRenewal() func(context.Context, string) error {
 	}
 }
 
+// ownNames is setNX with a new lock for each job.
+func ownNames() func(context.Context, string) error {
+	job := setNX()
+	return func(ctx context.Context, _ string) error { return job(ctx, fmt.Sprint("order:", rand.N(1_000_000))) }
+}
+
+// ownTTL is ignoredRenewal with a TTL of 30 s, which it does not log.
+func ownTTL() func(context.Context, string) error {
+	ttl = 30 * time.Second
+	return ignoredRenewal()
+}
+
+// oneCopy is setNX in a service with one active copy.
+func oneCopy() func(context.Context, string) error {
+	if os.Getenv("CHAOS_CLIENT") != "c1" {
+		time.Sleep(time.Hour)
+	}
+	return setNX()
+}
+
+// seconds is setNX, but passes the milliseconds of the TTL as seconds.
+func seconds() func(context.Context, string) error {
+	ttl *= 1000
+	return setNX()
+}
+
+// noExpiry sets the key of the lock "report" with SETNX, and its TTL with a second command. Its jobs take 100 ms.
+func noExpiry() func(context.Context, string) error {
+	server := connect()
+	return func(ctx context.Context, name string) error {
+		mine, atOnce := crand.Text(), map[bool]time.Duration{false: ttl}[name == "report"]
+		if won, err := server.SetNX(ctx, name, mine, atOnce).Result(); !won {
+			return err
+		}
+		if err := server.PExpire(ctx, name, ttl).Err(); err != nil {
+			return err
+		}
+		events.Info("lock", "event", "granted", "lock", name)
+		write(name)
+		events.Info("lock", "event", "released", "lock", name)
+		return server.Eval(ctx, release, []string{name}, mine).Err()
+	}
+}
+
+// blindRenewal renews its lock before each write, with a plain PEXPIRE that also extends another client's key.
+func blindRenewal() func(context.Context, string) error {
+	server := connect()
+	return func(ctx context.Context, name string) error {
+		return withKey(ctx, server, name, func(string) bool {
+			for range 5 + rand.N(10) {
+				if !server.PExpire(ctx, name, ttl).Val() {
+					return false
+				}
+				events.Info("lock", "event", "renewed", "lock", name)
+				time.Sleep(100 * time.Millisecond)
+			}
+			return true
+		})
+	}
+}
+
+// blindRelease stops at its deadline, but releases with a plain DEL that also deletes another client's key.
+func blindRelease() func(context.Context, string) error {
+	server := connect()
+	return func(ctx context.Context, name string) error {
+		deadline := time.Now().Add(ttl)
+		if won, err := server.SetNX(ctx, name, crand.Text(), ttl).Result(); !won {
+			return err
+		}
+		events.Info("lock", "event", "granted", "lock", name)
+		time.Sleep(time.Second + rand.N(500*time.Millisecond))
+		end := map[bool]string{true: "released", false: "lost"}[time.Now().Before(deadline)]
+		events.Info("lock", "event", end, "lock", name)
+		return server.Del(ctx, name).Err()
+	}
+}
+
+// ignoredElapsedTime is setNX with a patient connection. Its jobs fit into the TTL only if the reply to SET comes at once.
+func ignoredElapsedTime() func(context.Context, string) error {
+	readTimeout = 5 * time.Second
+	return setNX()
+}
+
 // unfenced uses quorumlock and checks its context before each write, but its storage accepts every write.
 func unfenced() func(context.Context, string) error {
 	locker := open(redlock.WithTTL(ttl), redlock.WithMaxTTL(ttl))
@@ -107,7 +197,6 @@ func write(name string) {
 
 // withKey calls work if it can set the key. work reports whether it believes that it still has the lock.
 func withKey(ctx context.Context, server redis.UniversalClient, name string, work func(mine string) bool) error {
-	const release = `return redis.call('GET', KEYS[1]) == ARGV[1] and redis.call('DEL', KEYS[1]) or 0`
 	mine := crand.Text()
 	if won, err := server.SetNX(ctx, name, mine, ttl).Result(); !won {
 		return err
@@ -120,8 +209,9 @@ func withKey(ctx context.Context, server redis.UniversalClient, name string, wor
 
 func connect() redis.UniversalClient {
 	return redis.NewUniversalClient(&redis.UniversalOptions{
-		Addrs:      strings.Split(os.Getenv("CHAOS_SERVERS"), ","),
-		MasterName: os.Getenv("CHAOS_MASTER_NAME"), IsClusterMode: os.Getenv("CHAOS_TOPOLOGY") == "cluster",
+		Addrs:       strings.Split(os.Getenv("CHAOS_SERVERS"), ","),
+		ReadTimeout: readTimeout,
+		MasterName:  os.Getenv("CHAOS_MASTER_NAME"), IsClusterMode: os.Getenv("CHAOS_TOPOLOGY") == "cluster",
 	})
 }
 
