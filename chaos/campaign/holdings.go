@@ -15,6 +15,8 @@ type holding struct {
 	end          ending
 	// next is the next grant of the lock to another client, or nil.
 	next *holding
+	// inDemand is true if the clients competed for the lock. Only then is it the lock's merit that it had no second holder.
+	inDemand bool
 }
 
 // An ending says how a holding has ended.
@@ -46,6 +48,7 @@ func holdings(h experiment.History) (list []holding) {
 		}
 	}
 	linkSuccessors(list)
+	markDemand(list)
 	return list
 }
 
@@ -83,18 +86,20 @@ func (l holding) outlastsTTL() bool { return l.end == released && l.to-l.from > 
 // takeover is how long a client that wants a free lock may take to acquire it.
 const takeover = 500 * time.Millisecond
 
-// inDemand reports whether the clients competed for a lock. Only then is it the lock's merit that it had no second holder. Programs
-// need not log their failed attempts, so the evidence is that other clients acquire a lock as soon as it is free. That must happen
-// several times to this lock or, because a short run has few grants, to a tenth of all leases.
-func inDemand(lock string, held []holding) bool {
-	const several = 5
-	all, own := 0, 0
-	for _, l := range held {
+// several is how many grants of one lock are no coincidence.
+const several = 5
+
+// markDemand sets inDemand in each holding. Programs need not log their failed attempts, so the evidence is that other clients acquire
+// a lock as soon as it is free. That must happen several times to the lock or, because a short run has few grants, to a tenth of all leases.
+func markDemand(list []holding) {
+	all, byLock := 0, make(map[string]int)
+	for _, l := range list {
 		if l.takenBefore(l.to + takeover) {
-			if all++; l.lock == lock {
-				own++
-			}
+			all++
+			byLock[l.lock]++
 		}
 	}
-	return own >= several || all > 0 && 10*all >= len(held)
+	for i, l := range list {
+		list[i].inDemand = byLock[l.lock] >= several || 10*all >= len(list)
+	}
 }

@@ -79,7 +79,7 @@ func (f interval) miss(h experiment.History, held []holding, onlyAvailability bo
 	case losesKeys(f.kind) && !onlyAvailability:
 		return unless(f.testsGuard(hit, held), missNoLoss)
 	case f.kind == experiment.SplitBrain:
-		return unless(slices.ContainsFunc(hit, func(l holding) bool { return inDemand(l.lock, held) }), missNoRival)
+		return unless(slices.ContainsFunc(hit, func(l holding) bool { return l.inDemand }), missNoRival)
 	}
 	return ""
 }
@@ -127,7 +127,7 @@ func (f interval) testsGuard(hit, held []holding) bool {
 func (l holding) quarantined(loss time.Duration, held []holding) bool {
 	length := max(l.ttl, ttl) * 9 / 10 // a shorter gap may only be the time to reconnect
 	granted := slices.ContainsFunc(held, func(next holding) bool { return loss < next.from && next.from < loss+length })
-	return !granted && inDemand(l.lock, held)
+	return !granted && l.inDemand
 }
 
 // losesGrant reports whether the promotion, or the return of a failback, has lost a lock that another client then acquired while it was
@@ -138,7 +138,7 @@ func (f interval) losesGrant(h experiment.History, promotion *experiment.Event, 
 	staleKeys := slices.ContainsFunc(h, func(e experiment.Event) bool { return e.Kind == experiment.Found && f.from <= e.At && e.At <= f.to })
 	survives := func(l holding, loss time.Duration) bool {
 		if waits { // such a lock does not depend on being slow to take over
-			return l.to >= loss && inDemand(l.lock, held)
+			return l.to >= loss && l.inDemand
 		}
 		return l.to >= loss+takeover && !staleKeys && l.quarantined(loss, held)
 	}
@@ -156,7 +156,7 @@ func (f interval) losesGrant(h experiment.History, promotion *experiment.Event, 
 func (f interval) waitingPreventsLoss(promotion *experiment.Event, held []holding) bool {
 	stall := promotion.At - promotion.Remaining
 	granted := slices.ContainsFunc(held, func(l holding) bool { return stall+replicationLag <= l.from && l.from <= promotion.At })
-	return (!granted || f.kind.Topology() == experiment.Replicated) && slices.ContainsFunc(held, func(l holding) bool { return inDemand(l.lock, held) })
+	return (!granted || f.kind.Topology() == experiment.Replicated) && slices.ContainsFunc(held, func(l holding) bool { return l.inDemand })
 }
 
 // discountMisses removes from the coverage the faults that could not have exposed a bug, and lists them in Missed. It returns the

@@ -137,8 +137,12 @@ func newPicture(s experiment.Scenario, nodes, clients []string, h experiment.His
 	for _, name := range nodes {
 		p.Nodes = append(p.Nodes, nodeLane(name, h, faults))
 	}
+	positions := make(map[string]int) // for Span.Lock
+	for i, name := range p.Locks {
+		positions[name] = i + 1
+	}
 	for _, name := range clients {
-		p.Clients = append(p.Clients, clientLane(name, p.Locks, h, faults))
+		p.Clients = append(p.Clients, clientLane(name, positions, h, faults))
 	}
 	asked := soloAttempts(h, faults)
 	p.Bands = bands(faults)
@@ -254,7 +258,7 @@ func quarantines(name string, h experiment.History) []Span {
 	return list
 }
 
-func clientLane(name string, locks []string, h experiment.History, faults []interval) Lane {
+func clientLane(name string, locks map[string]int, h experiment.History, faults []interval) Lane {
 	l := Lane{Name: name, Spans: []Span{}}
 	for _, f := range faults {
 		if f.stops(name) {
@@ -274,7 +278,7 @@ func clientLane(name string, locks []string, h experiment.History, faults []inte
 }
 
 // leases returns the states of a client's attempts and leases, except those of uncontended locks.
-func leases(client string, locks []string, h experiment.History) (list []Span) {
+func leases(client string, locks map[string]int, h experiment.History) (list []Span) {
 	type state struct {
 		lease int
 		name  string
@@ -286,7 +290,7 @@ func leases(client string, locks []string, h experiment.History) (list []Span) {
 		}
 		add := func(from time.Duration, name, text string) {
 			s := span(from, e.At, name, text)
-			s.Lock = slices.Index(locks, e.Name) + 1
+			s.Lock = locks[e.Name]
 			list = append(list, s)
 		}
 		end := func(name, text string) bool {
@@ -321,7 +325,7 @@ func leases(client string, locks []string, h experiment.History) (list []Span) {
 
 // unreleased returns the spans of a client's leases that were neither released nor lost. Such a lease is drawn as held until
 // its last sign of life, and as unreleased until it expires, the client gets the lock again, or the history ends.
-func unreleased(client string, locks []string, h experiment.History) (list []Span) {
+func unreleased(client string, locks map[string]int, h experiment.History) (list []Span) {
 	type lease struct {
 		name             string
 		from, last, till time.Duration
@@ -358,7 +362,7 @@ func unreleased(client string, locks []string, h experiment.History) (list []Spa
 	for _, number := range slices.Sorted(maps.Keys(open)) {
 		l := open[number]
 		for _, s := range []Span{span(l.last, max(l.last, l.till), stateUnreleased, l.name), span(l.from, max(l.from, l.last), stateHolding, l.name)} {
-			s.Lock = slices.Index(locks, l.name) + 1
+			s.Lock = locks[l.name]
 			list = append(list, s)
 		}
 	}

@@ -121,7 +121,7 @@ func remedy(h experiment.History, held []holding, load experiment.Load) string {
 	switch {
 	case len(held) > 0 && !slices.ContainsFunc(held, func(l holding) bool { return l.client != held[0].client }):
 		return fmt.Sprintf("only %s got locks, so let all %d copies of the program run at once and compete for them", held[0].client, load.Clients)
-	case other >= 0 && !inDemand(held[other].lock, held):
+	case other >= 0 && !held[other].inDemand:
 		return fmt.Sprintf("the clients do not compete for locks such as %q, so use the names in CHAOS_LOCKS", truncate(held[other].lock))
 	case key >= 0:
 		return describeKey(&h[key]) + ", so " + useTTL

@@ -9,8 +9,8 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/experiment"
 )
 
-// passedOver is how many grants of other locks show that a lock of the scenario is stuck. With fewer, a program that picks its locks
-// at random may not have asked for it.
+// passedOver is how many grants a lock must have missed to count as stuck. With fewer, a program that picks its locks at random may
+// not have asked for it.
 const passedOver = 20
 
 // whyStuck returns which locks of a program were not available again after the last fault of a completed run, or "". A stuck lock is
@@ -24,12 +24,12 @@ func whyStuck(h experiment.History, load experiment.Load) string {
 	var stuck []string
 	for _, lock := range contestedLocks(load.Locks, held) {
 		key := slices.IndexFunc(h[end:], func(e experiment.Event) bool { return e.Kind == experiment.Found && e.Name == lock })
-		switch since, used := grantsSince(lock, held); {
+		switch {
 		case recovered[lock]:
 		case key >= 0:
 			stuck = append(stuck, fmt.Sprintf("%q (%s)", truncate(lock), describeKey(&h[end+key])))
-		case used && slices.Contains(load.Locks, lock) && (since >= passedOver || len(recovered) == 0): // other names may be used only once
-			stuck = append(stuck, fmt.Sprintf("%q", lock))
+		case isMissing(lock, slices.Contains(load.Locks, lock), held):
+			stuck = append(stuck, fmt.Sprintf("%q", truncate(lock)))
 		}
 	}
 	switch {
@@ -72,14 +72,25 @@ func contestedLocks(ofScenario []string, held []holding) []string {
 	return slices.Compact(locks)
 }
 
-// grantsSince returns the number of grants that followed the last grant of the lock, and whether there is such a grant.
-func grantsSince(lock string, held []holding) (n int, used bool) {
-	for i, l := range slices.Backward(held) {
+// isMissing reports whether so many grants of other locks followed the last grant of a lock that the program must have asked for it.
+// A name of the program's own must have been in regular use, and no new name may have replaced it.
+func isMissing(lock string, ofScenario bool, held []holding) bool {
+	grants, until := 0, 0
+	for i, l := range held {
 		if l.lock == lock {
-			return len(held) - 1 - i, true
+			grants, until = grants+1, i+1
 		}
 	}
-	return 0, false
+	since := held[until:]
+	if ofScenario || grants < several {
+		return ofScenario && grants > 0 && len(since) >= passedOver
+	}
+	known := make(map[string]bool)
+	for _, l := range held[:until] {
+		known[l.lock] = true
+	}
+	expected := len(since) * grants / until
+	return expected >= passedOver && !slices.ContainsFunc(since, func(l holding) bool { return !known[l.lock] })
 }
 
 // describeKey describes the key of a [experiment.Found] event.

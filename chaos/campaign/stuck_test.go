@@ -21,23 +21,29 @@ func TestExternalPrograms_EachLockMustRecover(t *testing.T) {
 		}
 		return leases
 	}
+	regular := ", c2 invoice:42 0 0.5 released" // and the program's lock "job" has most of the grants before the kill
+	for i := range 8 {
+		regular += fmt.Sprintf(", c%d job 5.%d 5.%d5 released", 2+i%2, i, i)
+	}
 	for name, tc := range map[string]struct {
 		after string
 		key   experiment.History
 		want  string
 	}{
-		"all locks recover":                {after: grants(30) + ", c2 report 50 51 released"},
-		"a key that is in use":             {after: ", c2 report 50 51 released", key: keyFound(101, "report", time.Minute)},
-		"too few grants to tell":           {after: grants(passedOver - 1)},
-		"a key from before the end":        {after: grants(2), key: keyFound(5, "report", time.Minute)},
-		"a marker that one client has set": {after: grants(2), key: keyFound(101, "once", -1)},
-		"a job that outlasts the TTL":      {after: ", c2 invoice:42 6 10 released"},
+		"all locks recover":                    {after: grants(30) + ", c2 report 50 51 released"},
+		"a key that is in use":                 {after: ", c2 report 50 51 released", key: keyFound(101, "report", time.Minute)},
+		"too few grants to tell":               {after: grants(passedOver - 1)},
+		"a key from before the end":            {after: grants(2), key: keyFound(5, "report", time.Minute)},
+		"a marker that one client has set":     {after: grants(2), key: keyFound(101, "once", -1)},
+		"a job that outlasts the TTL":          {after: ", c2 invoice:42 6 10 released"},
+		"a name that the program has replaced": {after: regular + grants(40) + ", c2 report 50 51 released, c2 new 60 61 released"},
 
+		"a name in regular use":      {after: regular + grants(40) + ", c2 report 50 51 released", want: `stuck: "job"`},
 		"a lock that is passed over": {after: grants(passedOver), want: `not every lock was granted again after the last fault; stuck: "report"`},
 		"a key without a TTL":        {after: grants(2), key: keyFound(101, "report", -1), want: `stuck: "report" (the key "lock:report" on n1 had no TTL)`},
 		"a name of the program":      {after: grants(2), key: keyFound(101, "job", time.Hour), want: `stuck: "job" (the key "lock:job" on n1 had a TTL of 1h0m0s)`},
-		"no grant at all":            {want: `no client got a lock after the last fault; stuck: "report"`},
-		"a job from before the kill": {after: ", c2 invoice:42 6 8 released", want: `no client got a lock after the last fault; stuck: "invoice:42", "report"`},
+		"no grant at all":            {want: "no client got a lock after the last fault"},
+		"a job from before the kill": {after: ", c2 invoice:42 6 8 released", want: "no client got a lock after the last fault"},
 	} {
 		run := programRun(t, "kill-client", before+tc.after, fault(experiment.KillClient, "c1", 7, 7), runEnd, tc.key)
 		if run.Failed() || !strings.HasSuffix(run.Doubt, tc.want) || strings.Contains(run.Doubt, "after the last fault") != (tc.want != "") {

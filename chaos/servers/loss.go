@@ -28,18 +28,23 @@ type loss struct {
 	waits int    // the WAIT commands of clients during the loss
 }
 
-// run is called when replication has stopped. It returns when it is time for the promotion.
-func (l *loss) run(ctx context.Context, primary topology.Admin) (err error) {
+// begin marks the start of the loss, and returns how many WAIT commands the primary has received so far.
+func (l *loss) begin(ctx context.Context, primary topology.Admin) (waits int, err error) {
 	l.began = l.now()
 	if l.probe, err = writeProbe(ctx, primary); err != nil {
-		return err
+		return 0, err
 	}
-	if l.programs {
+	if l.programs { // the replica keeps these keys
 		if err := l.node.recordLastingKeys(ctx, primary.Client, l.load); err != nil {
-			return err
+			return 0, err
 		}
 	}
-	before, err := waitCalls(ctx, primary)
+	return waitCalls(ctx, primary)
+}
+
+// run is called when replication has stopped. It returns when it is time for the promotion.
+func (l *loss) run(ctx context.Context, primary topology.Admin) error {
+	before, err := l.begin(ctx, primary)
 	if err != nil {
 		return err
 	}

@@ -25,7 +25,7 @@ func Lacking(h experiment.History) string {
 
 // An eventCounts counts the kinds of events that the checks depend on.
 type eventCounts struct {
-	// grants is the number of grants of each client, and total that of all clients.
+	// grants is the number of grants of each client that no kill has ended, and total the number of all grants.
 	grants map[string]int
 	total  int
 	// lasted has the clients that have said that they still had a lock.
@@ -49,6 +49,8 @@ func (c *eventCounts) add(e experiment.Event) {
 		if c.total++; e.Count < 2 && e.Token != 0 {
 			c.tokens++
 		}
+	case e.Kind == experiment.Lost && e.Err != "": // the harness has killed the client before it could log more
+		c.grants[e.Client]--
 	case e.Held:
 		if c.lasted[e.Client] = true; e.Kind == experiment.Wrote && e.Count < 2 {
 			c.writes, c.fenced = c.writes+1, c.fenced || e.Fenced

@@ -232,3 +232,17 @@ func TestPrintable_EscapesControlCharacters(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
+
+func TestLacking_ExcusesLeasesThatEndedInAKill(t *testing.T) {
+	for killed, lacks := range map[string]bool{"": true, "the client was killed": false} {
+		h := read(t, 0, jsonLines("0 a granted, 1 a lost, 2 a granted, 3 a lost, 4 b granted, 5 b released")).History
+		for i := range h {
+			if h[i].Kind == experiment.Lost {
+				h[i].Err = killed
+			}
+		}
+		if got := trace.Lacking(h); (got != "") != lacks {
+			t.Errorf("with losses that have the error %q: %q", killed, got)
+		}
+	}
+}
