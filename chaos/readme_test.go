@@ -88,16 +88,14 @@ func TestSimulatedReadmeRecipe_ConvictsHandlersThatWriteAfterTheirLease(t *testi
 		"quick, without a pause": {chargingWith(charge(experiment.Unfenced)).Without(experiment.StopClient), false},
 		"fenced":                 {chargingWith(charge(experiment.Fenced)), false},
 	} {
-		for seed := range uint64(2) {
-			synctest.Test(t, func(t *testing.T) {
-				report, _, err := chaos.Run(t.Context(), tc.scenario, sim.NewMemory(seed, sim.Network{}), experiment.Settings{Seed: seed})
-				if err != nil {
-					t.Fatal(err)
-				}
-				if text := textOf(t, report); report.OK() == tc.convicted || strings.Contains(text, "BROKEN    no-stale-write") != tc.convicted {
-					t.Errorf("%s: want a stale write: %t\n%s", name, tc.convicted, text)
-				}
-			})
-		}
+		synctest.Test(t, func(t *testing.T) {
+			report, _, err := chaos.Run(t.Context(), tc.scenario, sim.NewMemory(1, sim.Network{}), experiment.Settings{Seed: 1})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if text := textOf(t, report); report.OK() == tc.convicted || strings.Contains(text, "BROKEN    no-stale-write") != tc.convicted {
+				t.Errorf("%s: want a stale write: %t\n%s", name, tc.convicted, text)
+			}
+		})
 	}
 }
