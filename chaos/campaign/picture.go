@@ -128,7 +128,7 @@ func newPicture(s experiment.Scenario, nodes, clients []string, h experiment.His
 		return Picture{}
 	}
 	faults := intervals(h)
-	p := Picture{Lasted: h[len(h)-1].At.Microseconds(), Locks: s.Load.Locks}
+	p := Picture{Lasted: h[len(h)-1].At.Microseconds(), Locks: drawnLocks(s.Load.Locks, h)}
 	for _, e := range h {
 		if e.Kind == experiment.Healed {
 			p.Healed = e.At.Microseconds()
@@ -137,8 +137,12 @@ func newPicture(s experiment.Scenario, nodes, clients []string, h experiment.His
 	for _, name := range nodes {
 		p.Nodes = append(p.Nodes, nodeLane(name, h, faults))
 	}
+	positions := make(map[string]int) // for Span.Lock
+	for i, name := range p.Locks {
+		positions[name] = i + 1
+	}
 	for _, name := range clients {
-		p.Clients = append(p.Clients, clientLane(name, s.Load.Locks, h, faults))
+		p.Clients = append(p.Clients, clientLane(name, positions, h, faults))
 	}
 	asked := soloAttempts(h, faults)
 	p.Bands = bands(faults)
@@ -149,6 +153,22 @@ func newPicture(s experiment.Scenario, nodes, clients []string, h experiment.His
 	p.Overlaps, p.Marks = overlaps(s, h), marks(s, h)
 	p.Latency = buckets(asked)
 	return p
+}
+
+// drawnLocks returns the scenario's locks, or the locks that were granted if a program uses names of its own.
+func drawnLocks(ofScenario []string, h experiment.History) []string {
+	granted := make(map[string]bool)
+	for _, l := range holdings(h) {
+		granted[l.lock] = true
+	}
+	names := slices.Sorted(maps.Keys(granted))
+	for _, name := range ofScenario {
+		delete(granted, name)
+	}
+	if len(granted) > 0 {
+		return names
+	}
+	return ofScenario
 }
 
 // measure sets the latencies before, during and after the fault.
@@ -167,13 +187,19 @@ func span(from, to time.Duration, state, text string) Span {
 	return Span{From: from.Microseconds(), To: to.Microseconds(), State: state, Text: text}
 }
 
+// startsApart reports whether two overlapping faults of a kind are separate ones, given the time between their starts. Pauses of
+// clients may overlap, because each starts on a grant.
+func startsApart(kind experiment.FaultKind, between time.Duration) bool {
+	return kind.Target() == experiment.TargetClients && between >= time.Second
+}
+
 // bands returns the faults. Simultaneous faults of the same kind are one band with several victims.
 func bands(faults []interval) []Band {
 	var list []Band
 	for _, f := range faults {
 		from, to := f.from.Microseconds(), f.to.Microseconds()
 		last := len(list) - 1
-		if last < 0 || list[last].Kind != string(f.kind) || from > list[last].To {
+		if last < 0 || list[last].Kind != string(f.kind) || from > list[last].To || startsApart(f.kind, time.Duration(from-list[last].From)*time.Microsecond) {
 			list = append(list, Band{From: from, To: to, Kind: string(f.kind)})
 			last++
 		}
@@ -232,7 +258,7 @@ func quarantines(name string, h experiment.History) []Span {
 	return list
 }
 
-func clientLane(name string, locks []string, h experiment.History, faults []interval) Lane {
+func clientLane(name string, locks map[string]int, h experiment.History, faults []interval) Lane {
 	l := Lane{Name: name, Spans: []Span{}}
 	for _, f := range faults {
 		if f.stops(name) {
@@ -252,7 +278,7 @@ func clientLane(name string, locks []string, h experiment.History, faults []inte
 }
 
 // leases returns the states of a client's attempts and leases, except those of uncontended locks.
-func leases(client string, locks []string, h experiment.History) (list []Span) {
+func leases(client string, locks map[string]int, h experiment.History) (list []Span) {
 	type state struct {
 		lease int
 		name  string
@@ -264,7 +290,7 @@ func leases(client string, locks []string, h experiment.History) (list []Span) {
 		}
 		add := func(from time.Duration, name, text string) {
 			s := span(from, e.At, name, text)
-			s.Lock = slices.Index(locks, e.Name) + 1
+			s.Lock = locks[e.Name]
 			list = append(list, s)
 		}
 		end := func(name, text string) bool {
@@ -299,7 +325,7 @@ func leases(client string, locks []string, h experiment.History) (list []Span) {
 
 // unreleased returns the spans of a client's leases that were neither released nor lost. Such a lease is drawn as held until
 // its last sign of life, and as unreleased until it expires, the client gets the lock again, or the history ends.
-func unreleased(client string, locks []string, h experiment.History) (list []Span) {
+func unreleased(client string, locks map[string]int, h experiment.History) (list []Span) {
 	type lease struct {
 		name             string
 		from, last, till time.Duration
@@ -336,7 +362,7 @@ func unreleased(client string, locks []string, h experiment.History) (list []Spa
 	for _, number := range slices.Sorted(maps.Keys(open)) {
 		l := open[number]
 		for _, s := range []Span{span(l.last, max(l.last, l.till), stateUnreleased, l.name), span(l.from, max(l.from, l.last), stateHolding, l.name)} {
-			s.Lock = slices.Index(locks, l.name) + 1
+			s.Lock = locks[l.name]
 			list = append(list, s)
 		}
 	}
