@@ -45,7 +45,7 @@ func WithCheckName(name string) CheckOption {
 func (l *Locker) Check(ctx context.Context, opts ...CheckOption) (CheckReport, error) {
 	c := doctor.Check{
 		Name: "check:" + strings.ToLower(rand.Text()), WatchTime: time.Second,
-		Clock: l.clock, Drift: l.cfg.drift, TTL: l.cfg.lease.ttl, MaxTTL: l.cfg.maxTTL, Timeout: nodeTimeout(l.cfg.lease.ttl),
+		Clock: l.clock, Drift: l.cfg.drift, TTL: l.cfg.lease.ttl, MaxTTL: l.cfg.maxTTL, Timeout: l.cfg.nodeTimeout(l.cfg.lease.ttl),
 		Unguarded: l.cfg.guard.policy == GuardOff || l.cfg.guard.policy == GuardTrustPersistence,
 	}
 	for _, opt := range opts {

@@ -3,7 +3,6 @@ package redlock
 import (
 	"cmp"
 	"fmt"
-	"slices"
 
 	"github.com/quorumlock/quorumlock/quorum"
 )
@@ -46,6 +45,9 @@ const (
 	// on miniredis, and for servers whose Redis user is not allowed to run INFO, or to run scripts on keys under "redlock:".
 	// In production you then have to keep a restarted server away from clients for MaxTTL, or run all servers with the
 	// settings listed for GuardTrustPersistence. The Locker never turns the guard off by itself.
+	//
+	// Under Sentinel and on a Cluster, GuardOff requires [NoReplicas], or replicas=0 in the URL. The node then grants no locks
+	// while it finds that its primary has a replica. Moving the tag's slot to another shard can give a lock two holders.
 	GuardOff
 )
 
@@ -86,14 +88,24 @@ type guardConfig struct {
 	eachVote, strictTokens bool
 }
 
-// validateFor returns an error if the policy is unsafe on one of the nodes.
-func (g guardConfig) validateFor(nodes []quorum.Node) error {
-	if i := slices.IndexFunc(nodes, quorum.IsReplicated); i >= 0 && (g.policy == GuardOff || g.policy == GuardTrustPersistence) {
+// applyTo prepares the replicated groups among nodes for the policy. It returns an error if the policy is unsafe on one of them.
+func (g guardConfig) applyTo(nodes []quorum.Node) error {
+	if g.policy != GuardOff && g.policy != GuardTrustPersistence {
+		return nil
+	}
+	for _, node := range nodes {
+		if group, is := node.(termSkipper); !quorum.IsReplicated(node) || g.policy == GuardOff && is && group.SkipTerms() {
+			continue
+		}
 		return fmt.Errorf("node %s is a replicated group, which needs the restart guard's quarantine after a failover: "+
-			"guard policy %q cannot be used with it", nodes[i].Name(), g.policy)
+			"guard policy %q cannot be used with it; only a primary that is declared to have no replicas (NoReplicas, or "+
+			"replicas=0) accepts the policy \"off\"", node.Name(), g.policy)
 	}
 	return nil
 }
+
+// A termSkipper is a replicated group that may be able to do without quarantines; see [redisnode.Node.SkipTerms].
+type termSkipper interface{ SkipTerms() bool }
 
 // rules returns the engine's restart guard settings for a fleet of size nodes, or nil if the guard is off.
 func (c config) rules(size int) *quorum.GuardRules {

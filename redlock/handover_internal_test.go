@@ -105,7 +105,7 @@ func cancelAtDelivery(t *testing.T, lost bool) {
 		time.Sleep(100 * time.Millisecond)
 		s := l.queues.Successor(lease.queue, lease.streak, lease.cfg.ttl, false)
 		start := time.Now()
-		params := lease.cfg.baseParams(l.cfg.maxTTL)
+		params := lease.cfg.baseParams(&l.cfg)
 		params.Waiter = &quorum.Waiter{ID: l.id}
 		lease.claim.HandOver(newValue("successor", false), params, func(claim *quorum.Claim, err error) bool {
 			defer l.calls.Done()

@@ -134,8 +134,8 @@ func (l *Lease) storeHold(ctx context.Context, now moment) bool {
 	case left > l.locker.cfg.maxTTL:
 		return false
 	}
-	l.claim.SetTTL(max(left-l.cfg.grace, ttl), nodeTimeout(ttl))
-	defer l.claim.SetTTL(ttl, nodeTimeout(ttl))
+	l.claim.SetTTL(max(left-l.cfg.grace, ttl), l.locker.cfg.nodeTimeout(ttl))
+	defer l.claim.SetTTL(ttl, l.locker.cfg.nodeTimeout(ttl))
 	return l.claim.Extend(ignoreIfDone(ctx)) == nil
 }
 

@@ -58,7 +58,8 @@ func FuzzOptions(f *testing.F) {
 		if c.validate(nodes) != nil {
 			return
 		}
-		params := c.lease.baseParams(c.maxTTL)
+		c.singleNode = nodes == 1
+		params := c.lease.baseParams(&c)
 		valid := c.drift.Validity(params.TTL)
 		switch {
 		case params.TTL < MinTTL, params.Lifetime() > c.maxTTL, params.Lifetime() < params.TTL:

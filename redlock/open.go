@@ -54,9 +54,12 @@ func Open(ctx context.Context, urls []string, opts ...Option) (*Locker, error) {
 // node it may take longer than the timeout of a lock request allows.
 const connectTimeout = time.Second
 
-// Connect opens the connections to the nodes, so that the first lock does not have to wait for them. [New] does not
-// connect. Connect returns once a majority has replied, or after one second; it succeeds even if all nodes are down. Slower
-// connections continue to open in the background, for as long as their DialTimeout allows.
+// Connect opens the connections to the nodes. Call it when the program starts, after [New] or [NewWithClients]; [Open] calls it
+// itself. The quarantine of a new or restarted server begins only with the first connection (see [GuardPolicy]), so without
+// Connect, the first lock starts a wait of about MaxTTL that could have been over by then.
+//
+// Connect returns once a majority has replied, or after one second. It does not wait for a quarantine, and succeeds even if all
+// nodes are down. Slower connections continue to open in the background, for as long as their DialTimeout allows.
 //
 // Errors: [ErrClosed]; the error of ctx.
 func (l *Locker) Connect(ctx context.Context) error {
@@ -73,11 +76,13 @@ func (l *Locker) Connect(ctx context.Context) error {
 	return nil
 }
 
-// New returns a Locker over Redis servers, without connecting to them yet; see [Locker.Connect]. Until its first call, the
-// Locker only tries to log in every five seconds, for [Locker.Stats]. The Locker opens its own
-// connections. It takes address, Dialer, DialTimeout, TLS, credentials, database, client name and OnConnect from nodes, but
-// replaces the request timeouts and retries with values that are safe for a lock. You can pass the Options() of existing
-// clients; the go-redis hooks of these clients are not carried over. The error is a [*ConfigError].
+// New returns a Locker over Redis servers, without connecting to them yet. Call [Locker.Connect] next: the quarantine of a new or
+// restarted server begins only then, or else with the first lock, which has to wait for all of it. Until its first call, the
+// Locker only tries to log in every five seconds, for [Locker.Stats].
+//
+// The Locker opens its own connections. It takes address, Dialer, DialTimeout, TLS, credentials, database, client name and
+// OnConnect from nodes, but replaces the request timeouts and retries with values that are safe for a lock. You can pass the
+// Options() of existing clients; the go-redis hooks of these clients are not carried over. The error is a [*ConfigError].
 //
 // Each node is a single server. For a server with replicas, use [NewWithClients] or [Open].
 func New(nodes []*redis.Options, opts ...Option) (*Locker, error) {
@@ -98,14 +103,21 @@ type Client struct {
 	Tag string
 }
 
-// NoReplicas is the value of Client.Replicas for a Sentinel primary or Cluster shard that has no replicas.
+// NoReplicas is the value of Client.Replicas for a Sentinel primary or Cluster shard that has no replicas. Only with this
+// value do such clients accept [GuardOff], as tests on miniredis need.
 const NoReplicas = -1
 
-// NewWithClients returns a Locker over the servers of existing go-redis clients, without connecting to them yet; see
-// [Locker.Connect]. Most applications have one client. A wrapper, such as [redis.AutoPipeliner], hides the options that the Locker
-// needs, and is refused: pass the client that it wraps.
+// NewWithClients returns a Locker over the servers of existing go-redis clients, without connecting to them yet. Most applications
+// have one client. Call [Locker.Connect] next: the quarantine of a new or restarted server begins only then, or else with the
+// first lock, which has to wait for all of it.
 //
 //	locker, err := redlock.NewWithClients([]redlock.Client{{Redis: rdb}})
+//	if err == nil {
+//		err = locker.Connect(ctx)
+//	}
+//
+// A wrapper, such as [redis.AutoPipeliner], hides the options that the Locker needs, and is refused: pass the client that it wraps.
+// A [redis.Ring] and a client from [redis.NewFailoverClusterClient] are refused too.
 //
 // If the server has replicas, set [Client.Replicas] to their number, or a failover can give a lock to two holders. The first
 // connection with Replicas set pauses new locks on that server once, for all its clients, for about MaxTTL. See "Replicas and

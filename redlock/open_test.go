@@ -37,6 +37,8 @@ func TestNewWithClients_RejectsInvalidClients(t *testing.T) {
 		"-2 replicas":                    {clients: []redlock.Client{{Redis: plain, Replicas: -2}}},
 		"Ring is not supported":          {clients: []redlock.Client{{Redis: ring}}},
 		"redis.NewFailoverClient":        {clients: []redlock.Client{{Redis: routing, Replicas: 1}}},
+		"pass the client that it wraps":  {clients: []redlock.Client{{Redis: struct{ redis.UniversalClient }{plain}}}},
+		`accepts the policy "off"`:       {[]redlock.Client{{Redis: sentinel, Replicas: redlock.NoReplicas}}, redlock.GuardTrustPersistence},
 		"listed twice":                   {clients: []redlock.Client{tag, tag, tag}},
 		`"off" cannot be used`:           {[]redlock.Client{{Redis: plain, Replicas: 1}}, redlock.GuardOff},
 		`"trust persistence" cannot be `: {[]redlock.Client{tag}, redlock.GuardTrustPersistence},

@@ -60,6 +60,8 @@ type config struct {
 	hooks     Hooks
 	clock     clock.Clock
 	guard     guardConfig
+	// singleNode is true if the Locker has exactly one node.
+	singleNode bool
 }
 
 // leaseConfig holds the settings of a lease.
@@ -211,8 +213,8 @@ func (o leaseOption) applyAcquire(c *leaseConfig)   { o(c) }
 // after a holder has died. A lease is renewed after a third of its TTL, so it can be lost if renewals fail for two thirds
 // of the TTL, as in a failover. The range is [MinTTL] to [WithMaxTTL]. Default [DefaultTTL].
 //
-// Each node has TTL/20 to reply, but at least 50 ms and at most 1 s. So with a TTL under 50 ms, the lease can expire before
-// a reply times out.
+// Each node has TTL/20 to reply, or TTL/4 if it is the Locker's only node, but at least 50 ms and at most 1 s. So with a TTL
+// under 50 ms, the lease can expire before a reply times out.
 func WithTTL(ttl time.Duration) LeaseOption {
 	return leaseOption(func(c *leaseConfig) { c.ttl = ttl })
 }

@@ -48,7 +48,7 @@ func (l *Locker) Recover(ctx context.Context, name string, opts ...AcquireOption
 		return nil, err
 	}
 	lock, searches := PermitName(name, slot), 1+slot/keysPerSearch
-	if took := l.since(c.Started); took > time.Duration(searches)*nodeTimeout(c.cfg.ttl) {
+	if took := l.since(c.Started); took > time.Duration(searches)*l.cfg.nodeTimeout(c.cfg.ttl) {
 		// This process has stalled. Meanwhile the owner may have given up on this call and acquired the lock again, and a
 		// late takeover would replace that newer lease.
 		return nil, fmt.Errorf("%w for %q: the nodes' replies were processed too late, %v after the call", ErrNoQuorum, name, took)
@@ -157,7 +157,7 @@ type search struct {
 // searchOwn reads a lock from the nodes until enough returns true, or all have replied or failed.
 func (l *Locker) searchOwn(ctx context.Context, name string, cfg *leaseConfig, enough func(*ownVotes) bool) search {
 	own := newOwnVotes(l.engine.Size(), cfg.holder)
-	replies, err := l.engine.InspectUntil(ctx, l.keyOf(name), nodeTimeout(cfg.ttl), func(node int, reply quorum.Answer) bool {
+	replies, err := l.engine.InspectUntil(ctx, l.keyOf(name), l.cfg.nodeTimeout(cfg.ttl), func(node int, reply quorum.Answer) bool {
 		own.add(node, reply)
 		return enough(own)
 	})
@@ -180,7 +180,7 @@ func (l *Locker) notOwn(ctx context.Context, cfg *leaseConfig, s search) error {
 		}
 		return cfg.holder
 	}
-	if err := l.engine.RuleOut(ctx, l.keyOf(name), nodeTimeout(cfg.ttl), replies, onlyOwn); err != nil {
+	if err := l.engine.RuleOut(ctx, l.keyOf(name), l.cfg.nodeTimeout(cfg.ttl), replies, onlyOwn); err != nil {
 		return l.fromEngine(name, err)
 	}
 	status := l.statusOf(name, replies)

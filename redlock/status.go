@@ -61,7 +61,7 @@ func (l *Locker) Status(ctx context.Context, name string) (Status, error) {
 	if err != nil {
 		return Status{}, err
 	}
-	replies, err := l.engine.InspectSoon(ctx, l.keyOf(name), nodeTimeout(cfg.ttl))
+	replies, err := l.engine.InspectSoon(ctx, l.keyOf(name), l.cfg.nodeTimeout(cfg.ttl))
 	if err != nil {
 		return Status{}, l.fromEngine(name, err)
 	}
@@ -73,7 +73,7 @@ func (l *Locker) Status(ctx context.Context, name string) (Status, error) {
 		return status, nil
 	}
 	// Values are grouped by label, because an unfinished Recover leaves several values of one holder.
-	if err := l.engine.RuleOut(ctx, l.keyOf(name), nodeTimeout(cfg.ttl), replies, ownerOf); err != nil {
+	if err := l.engine.RuleOut(ctx, l.keyOf(name), l.cfg.nodeTimeout(cfg.ttl), replies, ownerOf); err != nil {
 		return status, l.fromEngine(name, err)
 	}
 	return status, nil

@@ -107,7 +107,7 @@ func (l *Locker) ConfirmTicket(ctx context.Context, ticket string, opts ...Acqui
 	if err != nil {
 		return 0, err
 	}
-	if left, err = l.engine.Confirm(ctx, key, value, cfg.stillHeld && hasAnySlotMark(value), nodeTimeout(cfg.ttl)); err != nil {
+	if left, err = l.engine.Confirm(ctx, key, value, cfg.stillHeld && hasAnySlotMark(value), l.cfg.nodeTimeout(cfg.ttl)); err != nil {
 		return 0, l.fromEngine(l.nameOf(key), err)
 	}
 	return left, nil

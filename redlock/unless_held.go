@@ -70,7 +70,7 @@ func (r *splitRetry) await(ctx context.Context, l *Locker, c *call, err error) e
 	}
 	c.lastErr = cmp.Or(r.inQuarantine, c.lastErr)
 	// A competing attempt needs at most this long to write its value and to remove it again.
-	if longestAttempt := 3 * nodeTimeout(c.cfg.ttl); r.seen.add(failure.Suspects, l.clock.Now()) >= longestAttempt {
+	if longestAttempt := 3 * l.cfg.nodeTimeout(c.cfg.ttl); r.seen.add(failure.Suspects, l.clock.Now()) >= longestAttempt {
 		return c.lastErr
 	}
 	if c.cfg.limitsWait {

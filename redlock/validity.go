@@ -131,5 +131,5 @@ func (l *Lease) probeInterval() time.Duration {
 // probe samples the clock of each node that has not replied within the lease's probe interval, and returns when to probe
 // again. The request reads the lease's key, because the Redis user might not have access to other keys.
 func (l *Locker) probe(lease *Lease) (next clock.Instant) {
-	return l.engine.Probe(lease.claim.Key(), lease.probeInterval(), nodeTimeout(lease.claim.TTL()))
+	return l.engine.Probe(lease.claim.Key(), lease.probeInterval(), l.cfg.nodeTimeout(lease.claim.TTL()))
 }

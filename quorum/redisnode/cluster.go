@@ -19,8 +19,8 @@ func newClusterNode(client *redis.ClusterClient, g *Group, clk clock.Clock) (*No
 	o := client.Options()
 	switch {
 	case o.ClusterSlots != nil:
-		return nil, errors.New("redisnode: a Cluster client with its own ClusterSlots is not supported: " +
-			"for Sentinel, pass a client from redis.NewFailoverClient, without RouteByLatency and RouteRandomly")
+		return nil, errors.New("redisnode: a Cluster client with its own ClusterSlots, such as one from redis.NewFailoverClusterClient, " +
+			"is not supported: for Sentinel, pass a client from redis.NewFailoverClient, without RouteByLatency and RouteRandomly")
 	case len(o.Addrs) == 0:
 		return nil, errors.New("redisnode: the Cluster client has no address: set Addrs in its options")
 	}

@@ -35,6 +35,7 @@ func libraries(t *testing.T, servers []*redisserver.Server) map[string]func(ttl 
 	locker, err := redlock.New(nodes)
 	testkit.Must(t, err)
 	t.Cleanup(func() { locker.Close() })
+	testkit.Must(t, locker.Connect(t.Context()))
 	return map[string]func(time.Duration) Mutex{
 		"adapter": func(ttl time.Duration) Mutex {
 			return NewMutex(locker, "lock", redlock.WithTTL(ttl), redlock.WithMaxWait(time.Minute))

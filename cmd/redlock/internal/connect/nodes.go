@@ -213,7 +213,7 @@ func NewObserver(nodes []quorum.Node, maxTTL time.Duration, opts ...redlock.Opti
 	return redlock.NewWithNodes(nodes, append(opts, redlock.WithEvenNodes(), redlock.WithMaxTTL(maxTTL), redlock.WithTTL(ttl))...)
 }
 
-// observerTTL is the shortest TTL at which the node timeout, which grows with the TTL, reaches its maximum of one second.
+// observerTTL is a TTL at which the node timeout, which grows with the TTL, has reached its maximum of one second.
 const observerTTL = 20 * time.Second
 
 // QuietHooks suppresses the library's log messages about lost leases, which the commands report themselves. If quiet is

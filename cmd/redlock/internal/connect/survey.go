@@ -96,7 +96,7 @@ func (s *Survey) updateView(ctx context.Context) error {
 			present = append(present, node)
 			continue
 		}
-		nodes[i] = AbsentNode{name: node.Name(), replicated: quorum.IsReplicated(node), Reason: absences[i]}
+		nodes[i] = AbsentNode{name: node.Name(), group: s.endpoints[i].Group, Reason: absences[i]}
 		_ = node.Close() // the node was never used
 	}
 	locker, err := NewObserver(nodes, s.maxTTL, s.options...)
@@ -131,16 +131,20 @@ func (s *Survey) closeView() {
 // other failed node: as one that may store any lock.
 type AbsentNode struct {
 	// Reason says why the node is absent.
-	Reason     error
-	name       string
-	replicated bool
+	Reason error
+	name   string
+	// group is nil for a single server.
+	group *redisnode.Group
 }
 
 // Name implements [quorum.Node].
 func (n AbsentNode) Name() string { return n.name }
 
 // Replicated implements [quorum.Replicated].
-func (n AbsentNode) Replicated() bool { return n.replicated }
+func (n AbsentNode) Replicated() bool { return n.group != nil }
+
+// SkipTerms reports what [redisnode.Node.SkipTerms] would, so that a Locker accepts the same guard policies.
+func (n AbsentNode) SkipTerms() bool { return n.group == nil || n.group.Replicas == 0 }
 
 // Ask implements [quorum.Node].
 func (n AbsentNode) Ask(_ context.Context, batch []quorum.Op) []quorum.Answer {

@@ -24,7 +24,7 @@ type DoctorCommand struct {
 	Name  string        `placeholder:"LOCK" help:"Name of the test lock, if the Redis user is limited to certain keys."`
 	For   time.Duration `default:"3s" help:"How long to measure the clocks, from 100ms to 1h."`
 	Watch bool          `help:"Repeat the check until Ctrl-C, and print whenever the findings change."`
-	TTL   time.Duration `name:"ttl" default:"10s" help:"TTL of your locks. A node must reply within a twentieth of it."`
+	TTL   time.Duration `name:"ttl" default:"10s" help:"TTL of your locks. A node must reply within a twentieth of it, or a quarter if it is the only node."`
 	connect.MaxTTLFlag
 	cli.JSONFlag
 }

@@ -75,6 +75,7 @@ var rules = []rule{
 	{"The user executing the script can't", Diagnosis{"NOPERM", true, "grant the user " + rights}},
 	{"ACL failure in script", Diagnosis{"NOPERM", true, "grant the user " + rights}},
 	{"is not a whole number below 2^53", Diagnosis{"ERR", true, "another program has overwritten this key: delete it"}},
+	{unguardedReplica, Diagnosis{"REPLICAS", true, "a failover could give a lock two holders: declare the replicas, and turn the guard on"}},
 	{infoIncomplete, Diagnosis{"ERR", true, ""}},
 	{infoServerMissing, Diagnosis{"ERR", true, ""}},
 	{infoReplicationMissing, Diagnosis{"ERR", true, ""}},

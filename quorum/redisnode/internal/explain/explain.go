@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/quorumlock/quorumlock/internal/advice"
 	"github.com/quorumlock/quorumlock/quorum"
 	"github.com/quorumlock/quorumlock/quorum/internal/terms"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/dial"
@@ -107,7 +108,12 @@ func (n *Node) onGroup(err error, d Diagnosis) Diagnosis {
 	if errors.Is(err, terms.ErrNoTimeLeft) {
 		return Diagnosis{Code: "LAG"} // without a code, the engine would take the server for down, although it has replied
 	}
-	d.Advice = strings.TrimSuffix(d.Advice, withoutGuard) // a group cannot do without the restart guard
+	switch {
+	case n.Replicas > 0:
+		d.Advice = strings.TrimSuffix(d.Advice, withoutGuard) // a group with replicas cannot do without the restart guard
+	case d.Advice == advice.UnsupportedGroup:
+		d.Advice += withoutGuard
+	}
 	return d
 }
 

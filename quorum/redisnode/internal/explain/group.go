@@ -7,10 +7,18 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/internal/advice"
+	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/wire"
 )
 
 // groupRights are the permissions that a replicated group needs in addition to those of a single server.
 const groupRights = "+wait +info +time +hmget +hset +hdel on redlock:* (~redlock:*)"
+
+// unguardedReplica is the text by which rules recognize ErrUnguardedReplica.
+const unguardedReplica = "the primary has a replica, but none is declared and the restart guard is off"
+
+// ErrUnguardedReplica is the refusal of a primary that could fail over without a quarantine. It has the form of a server's
+// reply, so that it is treated like any other rejected connection.
+var ErrUnguardedReplica error = wire.ServerError("REPLICAS " + unguardedReplica)
 
 // GroupCommand adds advice to an error of the dummy write, WAIT or term.lua that shows a missing command or permission.
 func GroupCommand(err error) error {

@@ -57,6 +57,11 @@ func (p *Pipe) prepare(ctx context.Context, l *link, cn *redis.Conn) (*quorum.Gu
 			return nil, &dial.LayerError{Err: err}
 		}
 	}
+	if p.unreplicated != nil {
+		if err := p.unreplicated.handshake(ctx, p, l, cn); err != nil {
+			return nil, &dial.LayerError{Err: err}
+		}
+	}
 	p.mu.Lock()
 	guard := p.guard
 	p.mu.Unlock()

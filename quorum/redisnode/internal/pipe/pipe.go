@@ -53,10 +53,13 @@ type Config struct {
 // A Pipe is the connections of one node, and the requests that wait for them. All methods are safe for concurrent use.
 type Pipe struct {
 	Config
-	// group is nil on a single server.
+	// group is nil on a single server, and after SkipTerms.
 	group *group
-	base  context.Context // canceled by Close
-	stop  context.CancelFunc
+	// unreplicated is nil unless SkipTerms has replaced group.
+	unreplicated *unreplicated
+
+	base context.Context // canceled by Close
+	stop context.CancelFunc
 	// work starts and joins the node's goroutines, including the writer and the reader that carry batches to Redis. The
 	// errgroup has no context, so one goroutine's failure cancels no other goroutine. See spawn.
 	work errgroup.Group

@@ -50,7 +50,9 @@ func (p *Pipe) noteRejection(l *link, reply string, wholeBatch bool) {
 func (p *Pipe) leave(l *link, reply string) {
 	p.Source.Failed(l.target, reply)
 	if p.Keys.Tag != "" {
-		p.group.noteClusterDown(p, l.target, reply)
+		if p.group != nil {
+			p.group.noteClusterDown(p, l.target, reply)
+		}
 		if explain.Code(reply) == "MOVED" && !l.slotMoved {
 			// The slot has a new owner, so the backoff that has grown during the migration would only prolong the outage.
 			l.slotMoved, p.replacement.at = true, time.Time{}

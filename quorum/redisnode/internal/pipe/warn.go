@@ -84,7 +84,7 @@ func (p *Pipe) deploymentWarning(s *quorum.GuardState) string {
 			return fmt.Sprintf("this client has a MaxTTL of %v, but another client of the replicated group has used %v: give all "+
 				"clients the same MaxTTL, or the quarantine after a failover can be too short", p.guard.MaxTTL, s.MaxTTL)
 		}
-	case p.BehindSentinelClient:
+	case p.BehindSentinelClient && p.unreplicated == nil:
 		return "a Sentinel client is used as a single server, " + risk + ": pass the client to redlock.NewWithClients with " +
 			"its number of replicas, or use a redis+sentinel:// URL; read docs/topologies.md first"
 	case s != nil && s.Replicas > 0:

@@ -145,7 +145,7 @@ func neverLate() bool { return false }
 
 const (
 	// releaseTTL is the TTL with which a lease is resumed in order to release it. If the release then fails, the lock stays
-	// held for at least releaseTTL. The node timeout is a twentieth of a lease's TTL, so this value gives the nodes
+	// held for at least releaseTTL. The node timeout is at least a twentieth of a lease's TTL, so this value gives the nodes
 	// MaxFindTime to reply.
 	releaseTTL = 20 * MaxFindTime
 	// MaxFindTime limits the time from the start of a release until its lease is identified. After a longer delay, the
