@@ -291,15 +291,24 @@ func (p *peer) probe(ctx context.Context, timeout time.Duration) Answer {
 	began := p.engine.clock.Now()
 	t := p.try(ProbeKey, 0, time.Millisecond, timeout)
 	err := cmp.Or(t.acquired.Err, t.renewErr, t.releaseErr)
+	ask := func(request survey.Request) (r survey.Report) {
+		if node, can := p.node.(surveyor); can {
+			ctx, cancel := context.WithTimeout(ctx, timeout-p.engine.clock.Now().Sub(began))
+			defer cancel()
+			defer context.AfterFunc(p.base, cancel)()
+			r = node.Survey(ctx, request, nil)
+		}
+		return r
+	}
+	if err == nil && survey.ChecksTokens(ctx) { // a trial with a token would need access to the counter of ProbeKey
+		err = ask(survey.Request{OnlyTokens: true}).TokenErr
+	}
 	if err == nil {
 		return t.acquired
 	}
 	renews := t.renewErr == nil
-	if node, can := p.node.(surveyor); can && renews && !t.acquired.Answered() { // the renewal has found no key to write to
-		ctx, cancel := context.WithTimeout(ctx, timeout-p.engine.clock.Now().Sub(began))
-		defer cancel()
-		defer context.AfterFunc(p.base, cancel)()
-		renews = node.Survey(ctx, survey.Request{OnlyRenewal: true}, nil).RenewErr == nil
+	if renews && !t.acquired.Answered() { // the renewal has found no key to write to
+		renews = ask(survey.Request{OnlyRenewal: true}).RenewErr == nil
 	}
 	failure := *nodeError(p.node.Name(), err)
 	failure.Err = &survey.TrialError{Err: failure.Err, Renews: renews}

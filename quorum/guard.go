@@ -230,11 +230,13 @@ func (s GuardState) QuarantineReason() string {
 	case t.IsDue():
 		return t.Pending.reason()
 	case s.Forgot:
-		return "the server was flushed or replaced"
+		return "the server has lost its data in a crash, a restart or by eviction, or was flushed or replaced (cause: data-lost)"
 	case !s.Opened:
 		return ""
+	case t.ID == "" && s.Replicas > 0: // this client does not see the terms of the clients that declare the replicas
+		return "the server has restarted, or a client that declares its replicas has begun a quarantine (cause: restarted)"
 	case t.ID == "":
-		return "the server has restarted"
+		return "the server has restarted (cause: restarted)"
 	case t.Recurs() && t.RestartedBy != NoTermCause:
 		return fmt.Sprintf("%s, and then %s, %d times in a row", t.Cause.reason(), t.RestartedBy.reason(), t.Repeats)
 	case t.Recurs():

@@ -28,7 +28,7 @@ func WithCheckTime(d time.Duration) CheckOption {
 // name.
 func WithCheckName(name string) CheckOption {
 	name = strings.Clone(name)
-	return checkOption(func(c *doctor.Check) { c.Name = name })
+	return checkOption(func(c *doctor.Check) { c.Name, c.IsNamed = name, true })
 }
 
 // Check finds out whether the nodes meet the requirements of the lock: they are reachable, distinct and writable,

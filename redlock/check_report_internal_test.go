@@ -50,7 +50,7 @@ func TestNewNodeGuard_DescribesEachState(t *testing.T) {
 		},
 		"waits for Bootstrap": {
 			quorum.NodeGuard{GuardState: quorum.GuardState{Opened: true}, Left: quorum.NoExpiry},
-			NodeGuard{FirstAsked: epoch, State: Restarted, Quarantine: -1, Reason: "the server has restarted"},
+			NodeGuard{FirstAsked: epoch, State: Restarted, Quarantine: -1, Reason: "the server has restarted (cause: restarted)"},
 		},
 		"a replica has connected": {
 			quorum.NodeGuard{GuardState: quorum.GuardState{Open: true, Term: quorum.Term{

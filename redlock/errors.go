@@ -95,7 +95,8 @@ func (e *HeldError) Error() string {
 	case e.Shared:
 		text += " is held by readers, or reserved for a waiting writer"
 	case e.ownLabel:
-		text += fmt.Sprintf(" is held by %s, which is this Locker's own label (locks are not reentrant)", e.Holder)
+		text += fmt.Sprintf(" is held by %s, which is this Locker's own label (locks are not reentrant), although another process "+
+			"may use the same label", e.Holder)
 	default:
 		text += " is held by " + cmp.Or(e.Holder, "another owner")
 	}

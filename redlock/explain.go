@@ -160,14 +160,24 @@ func (l *Lease) explainLoss(e LostEvent) {
 // reported is one of them. left is the time until they vote, or [quorum.NoExpiry] if they wait for Bootstrap.
 func (l *Locker) explainQuarantine(reported string, left time.Duration) {
 	why := l.engine.ExplainQuarantine(reported, left)
-	warning := l.notices.quarantines.For(cmp.Or(why.Remedy, why.Reason)) // the reason of a recurring quarantine has a count
+	nodes, next := l.engine.Nodes(), l.quarantineAdvice().Text(left == quorum.NoExpiry)
+	cause := cmp.Or(why.Remedy, why.Reason) // the reason of a recurring quarantine has a count
+	if countGranting(nodes) >= l.engine.Need() {
+		cause += othersAreQuorum // this warning must not suppress that of an outage
+		if left == quorum.NoExpiry {
+			next = othersAreQuorum + "; " + next
+		} else {
+			next = othersAreQuorum + ": wait before you restart another node"
+		}
+	}
+	warning := l.notices.quarantines.For(cause)
 	if !warning.Due() {
 		return
 	}
 	var names []string
 	var causes []error
 	shown, differ := &quorum.QuarantineError{Left: left}, false
-	for _, node := range l.engine.Nodes() {
+	for _, node := range nodes {
 		if !node.Quarantined {
 			continue
 		}
@@ -182,8 +192,19 @@ func (l *Locker) explainQuarantine(reported string, left time.Duration) {
 	if differ {
 		attrs = append(attrs, "causes", nodesText(causes))
 	}
-	warning.Warn(fmt.Sprintf("redlock: nodes grant no locks while they are %v; %s",
-		shown, l.quarantineAdvice().Text(left == quorum.NoExpiry)), attrs...)
+	warning.Warn(fmt.Sprintf("redlock: nodes grant no locks while they are %v; %s", shown, next), attrs...)
+}
+
+const othersAreQuorum = "the other nodes are a quorum, so locking continues"
+
+// countGranting returns how many nodes are known to grant locks.
+func countGranting(nodes []quorum.NodeState) (n int) {
+	for _, node := range nodes {
+		if node.Condition == quorum.NodeGranting && node.Clock.Known && node.Err == nil { // the clock is known after the first reply
+			n++
+		}
+	}
+	return n
 }
 
 // inQuarantine reports whether a node's error means that the node is reachable but in quarantine.

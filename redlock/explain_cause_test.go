@@ -5,8 +5,10 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/quorumlock/quorumlock/quorum"
+	"github.com/quorumlock/quorumlock/quorum/memnode"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/internal/notice/noticetest"
@@ -48,4 +50,22 @@ func TestQuarantine_NamesRestartInErrorAndLog(t *testing.T) {
 	if !strings.Contains(log.String(), cause) {
 		t.Errorf("the log does not contain %q:\n%s", cause, log)
 	}
+}
+
+func TestQuarantine_LogSaysWhetherOtherNodesAreQuorum(t *testing.T) {
+	const quorumLeft = "the other nodes are a quorum"
+	inBubble(t, func(t *testing.T, f *fleet) {
+		l := f.locker()
+		testkit.Must(t, l.TryDo(t.Context(), "job", noWork))
+		for _, tc := range []struct{ wiped, want int }{{1, 1}, {3, 0}} {
+			log := noticetest.Capture(t)
+			f.each(tc.wiped, (*memnode.Node).Wipe)
+			_ = l.TryDo(t.Context(), "job", noWork)
+			sleep(time.Second)
+			text := log.String()
+			if strings.Count(text, quorumLeft) != tc.want || !strings.Contains(text, "in a crash, a restart or by eviction") {
+				t.Errorf("%d of 5 nodes have lost their data: want the cause, and %q %d times:\n%s", tc.wiped, quorumLeft, tc.want, text)
+			}
+		}
+	})
 }

@@ -31,7 +31,7 @@ type NodeGuard struct {
 	State VotingState
 	// Quarantine is the time until the node can grant locks. It is negative if the node waits for [Locker.Bootstrap].
 	Quarantine time.Duration
-	// Reason is the recorded reason for the quarantine, such as "the server has restarted". It says so if the cause keeps
+	// Reason is the recorded reason for the quarantine, such as "the server has restarted (cause: restarted)". It says so if the cause keeps
 	// recurring. It is empty if the node can grant locks, or has no record of ever having been initialized.
 	Reason string
 	// Cause is why the latest quarantine of a replicated group began, or why the pending one will: "first-use", "new-primary",
@@ -134,7 +134,8 @@ func (l *Locker) Guards(ctx context.Context) ([]NodeGuard, error) {
 }
 
 // Ready returns nil if locks can be acquired now: enough nodes reply, are not in quarantine, and accept writes. It is meant for
-// readiness probes. It queries every node, and then acquires, renews and releases the reserved key redlock:probe.
+// readiness probes. It queries every node, and then acquires, renews and releases the reserved key redlock:probe, without a
+// fencing token.
 // Each of the two steps takes at most a second. A replicated group counts only if enough of its replicas confirm a write in that time.
 // Once a quorum is ready, Ready does not wait for a node that has been silent for about 200 ms, or 500 ms if it has never
 // replied.
@@ -182,6 +183,9 @@ func (l *Locker) Ready(ctx context.Context) error {
 func (l *Locker) tryLocks(ctx context.Context, states []quorum.NodeGuard) (refusals []error, renewing int, err error) {
 	prospects, granting := doctor.Prospects(states, l.engine.Size())
 	isTried := func(i int) bool { return prospects[i].MayGrant || prospects[i].MayRenew && granting < l.engine.Need() }
+	if survey.ChecksTokens(ctx) && (!l.cfg.lease.token || len(states) > 0) { // the restart guard has needed the same permissions
+		ctx = survey.WithTokenCheck(ctx, false)
+	}
 	refusals, err = l.engine.TryLocks(ctx, connectTimeout, isTried)
 	for i, refusal := range refusals {
 		// A denied key does not count, because the Redis user may have access to other keys.

@@ -80,6 +80,10 @@ const (
 		"on every server, " + NamedUser
 )
 
+// Evicted is the log warning for a server that has evicted keys.
+const Evicted = "the server has evicted keys since it started, and an evicted lock can get a second holder: " +
+	"set maxmemory-policy noeviction; if the server is a cache that has to evict, move the locks instead"
+
 // UnsupportedGroup says what to do about a service that lacks a command that a replicated group needs.
 const UnsupportedGroup = "a replicated group needs the command WAIT, and INFO inside Lua scripts with the sections server, " +
 	"replication and stats as Redis has them: use another service, or independent servers"

@@ -4,6 +4,7 @@
 package survey
 
 import (
+	"context"
 	"errors"
 	"time"
 )
@@ -32,12 +33,29 @@ type Request struct {
 	Guarded bool
 	// OnlyRenewal asks only for Report.RenewErr: whether the server accepts the write of a renewal, even if it grants no lock.
 	OnlyRenewal bool
+	// OnlyTokens asks only for Report.TokenErr.
+	OnlyTokens bool
 }
+
+type tokenCheckKey struct{}
+
+// WithTokenCheck returns a context that says whether a readiness check stands for locks with fencing tokens. Only a caller that
+// knows the options of all locks can say so, as the gateway does.
+func WithTokenCheck(ctx context.Context, on bool) context.Context {
+	return context.WithValue(ctx, tokenCheckKey{}, on)
+}
+
+// ChecksTokens returns the value of [WithTokenCheck], or false.
+func ChecksTokens(ctx context.Context) bool { return ctx.Value(tokenCheckKey{}) == true }
 
 // A Report is the result of a survey of one node.
 type Report struct {
 	// RenewErr and ReleaseErr are the errors with which the node has refused to renew and to release a trial lock that it had granted.
 	RenewErr, ReleaseErr error
+	// TokenErr is why the Redis user can get no fencing token for any lock.
+	TokenErr error
+	// RunIDs has the run_ids of two primaries that the node's address has led to at the same time. Otherwise it is nil.
+	RunIDs []string
 	// Primary is the server that stores the node's locks. It is zero if that server has not replied.
 	Primary Server
 	// Replicas are the online replicas. If some are missing, it also has those that the Sentinels or the Cluster know, and that

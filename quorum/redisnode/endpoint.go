@@ -23,6 +23,8 @@ type Endpoint struct {
 
 	// locator is nil unless the endpoint comes from a URL.
 	locator locator
+	// hasEmptyHost is true if the URL has no host, for which go-redis uses localhost.
+	hasEmptyHost bool
 }
 
 // ParseEndpoint parses the URL of a node. It accepts every URL that [ParseURL] does, and these for replicated groups:
@@ -42,7 +44,7 @@ func ParseEndpoint(rawURL string) (*Endpoint, error) {
 	if err != nil {
 		return nil, err
 	}
-	e := new(Endpoint)
+	e := &Endpoint{hasEmptyHost: u.Hostname() == "" && u.Scheme != "unix"}
 	if e.Group, err = cutGroup(u, s); err == nil {
 		e.Options, e.locator, err = s.parseOptions(u)
 	}

@@ -34,10 +34,12 @@ func (n *Node) WatchQuarantine(quarantined func()) { n.pipe.WatchQuarantine(quar
 
 // OnWarning sets a function that receives at most one warning about an unsafe deployment: a single server that turns out to
 // have replicas or to be behind Sentinel, or a group whose clients differ in MaxTTL. It receives one more if a group has
-// undeclared replicas that share an address, and one for a Sentinel or Cluster URL without any credentials. Call OnWarning before
-// the node is used. warn runs in a goroutine that Close waits for.
+// undeclared replicas that share an address, one for a Sentinel or Cluster URL without any credentials, one for a URL without a
+// host, and one if the server has evicted keys. Call OnWarning before the node is used. warn runs in a goroutine that Close waits for.
 func (n *Node) OnWarning(warn func(warning string)) {
-	n.pipe.SetListeners(func(l *pipe.Listeners) { l.Warning, l.HiddenReplicas, l.NoCredentials = warn, warn, warn })
+	n.pipe.SetListeners(func(l *pipe.Listeners) {
+		l.Warning, l.HiddenReplicas, l.NoCredentials, l.Evicted, l.EmptyHost = warn, warn, warn, warn, warn
+	})
 }
 
 // OnNewInstallation sets a function that is called when the node leaves the primary at from for a primary of another

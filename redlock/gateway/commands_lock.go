@@ -15,13 +15,13 @@ var lockCommands = []command{
 		usage:   "name owner ttl_ms [WAIT ms] [TOKEN] [RENEW] [PERMITS n] [SLOT] [SHARED]",
 		summary: "Acquires a lock for an owner.",
 		read: func(a *arguments) action {
-			r := acquireCommand{Request: locks.Request{OwnedLock: a.ownedLock(), TTL: a.lockTTL("ttl_ms")}}
+			r := locks.Request{OwnedLock: a.ownedLock(), TTL: a.lockTTL("ttl_ms")}
 			for word := range a.keywords() {
 				switch word {
 				case "WAIT":
 					r.Wait = a.wait("WAIT")
 				case "TOKEN":
-					r.token = true
+					r.Token = true
 				case "RENEW":
 					r.Renew = true
 				case "PERMITS":
@@ -34,7 +34,7 @@ var lockCommands = []command{
 					a.refuse(errSyntax)
 				}
 			}
-			if r.Shared && (r.token || r.Slot || r.Permits > 0) {
+			if r.Shared && (r.Token || r.Slot || r.Permits > 0) {
 				a.refuse("ERR SHARED cannot be combined with TOKEN, PERMITS or SLOT")
 			}
 			return func(c *conn) (resp.Value, error) { return c.acquire(r) }
@@ -118,23 +118,16 @@ func tokenReply(token uint64) resp.Value {
 	return resp.Int(token) // tokens are below 2^53
 }
 
-// An acquireCommand holds the parsed arguments of LOCK.ACQUIRE.
-type acquireCommand struct {
-	locks.Request
-	// token adds the fencing token to the reply.
-	token bool
-}
-
-// reply returns the reply to the command. lease is nil if another owner holds the lock.
-func (r acquireCommand) reply(lease *redlock.Lease) resp.Value {
+// acquireReply returns the reply to LOCK.ACQUIRE. lease is nil if another owner holds the lock.
+func acquireReply(r locks.Request, lease *redlock.Lease) resp.Value {
 	acquired, token, slot := resp.Value(resp.Int(0)), resp.Value(resp.Null{}), resp.Value(resp.Null{})
 	if lease != nil {
 		acquired, token, slot = resp.Int(1), tokenReply(lease.Token()), resp.Int(lease.Slot())
 	}
 	switch {
-	case r.token && r.Slot:
+	case r.Token && r.Slot:
 		return resp.Array{acquired, token, slot}
-	case r.token:
+	case r.Token:
 		return resp.Array{acquired, token}
 	case r.Slot:
 		return resp.Array{acquired, slot}
@@ -144,12 +137,12 @@ func (r acquireCommand) reply(lease *redlock.Lease) resp.Value {
 
 // acquire executes LOCK.ACQUIRE. It tries without waiting first, so that only a command that really has to wait counts
 // against the limit of [WithMaxBlocked].
-func (c *conn) acquire(r acquireCommand) (resp.Value, error) {
+func (c *conn) acquire(r locks.Request) (resp.Value, error) {
 	earlier := c.untie(r.OwnedLock)
-	lease, err := c.g.locks.TryAcquire(c.g.commandCtx, r.Request, c.abandoned)
+	lease, err := c.g.locks.TryAcquire(c.g.commandCtx, r, c.abandoned)
 	if lease == nil && err == nil && r.Wait > 0 {
 		err = c.runBlocking(func(ctx context.Context) (err error) {
-			lease, err = c.g.locks.AcquireWaiting(ctx, r.Request, c.abandoned)
+			lease, err = c.g.locks.AcquireWaiting(ctx, r, c.abandoned)
 			return err
 		})
 	}
@@ -162,7 +155,7 @@ func (c *conn) acquire(r acquireCommand) (resp.Value, error) {
 	if err != nil {
 		return nil, err
 	}
-	return r.reply(lease), nil
+	return acquireReply(r, lease), nil
 }
 
 // release releases a lock. The end of a RENEW lease normally closes its connection, so release first unties the lease from

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/internal/survey"
 	"github.com/quorumlock/quorumlock/internal/usercode"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/gateway/internal/locks"
@@ -85,8 +86,9 @@ type Gateway struct {
 // New returns a Gateway that serves locks from locker, and the cache and tasks from data. data is the client of the data
 // node, which may be a single server, a server behind Sentinel, or a Cluster. The caller closes locker and data after the
 // Gateway. The Locker's MaxTTL, minus its grace, limits the TTL of locks and of the right to load a cache value. The Locker's
-// defaults WithMinHold, WithRenewedHold, WithMaxHold, WithMinValidity, WithoutRenewal and WithoutToken do not apply to the clients'
-// locks. New does no I/O. Any error is a [*ConfigError].
+// defaults WithMinHold, WithRenewedHold, WithMaxHold, WithMinValidity and WithoutRenewal do not apply to the clients' locks.
+// With the default WithoutToken, a lock gets a fencing token only when its client asks for one, so only those commands need the
+// Redis permissions for tokens. New does no I/O. Any error is a [*ConfigError].
 func New(locker *redlock.Locker, data redis.UniversalClient, opts ...Option) (*Gateway, error) {
 	cfg := newConfig(opts)
 	var missing error
@@ -259,12 +261,13 @@ func (g *Gateway) finish() {
 }
 
 // Ready returns nil if the Gateway can serve clients: a majority of the lock nodes is reachable and not in quarantine, the
-// data server is reachable, and the Gateway is not shutting down.
+// data server is reachable, and the Gateway is not shutting down. Unless the Locker has the default WithoutToken, every lock needs a
+// fencing token, so Ready also fails if the Redis user lacks the commands for tokens, or access to redlock:meta.
 func (g *Gateway) Ready(ctx context.Context) error {
 	if g.waitCtx.Err() != nil {
 		return errShuttingDown
 	}
-	if err := g.locker.Ready(ctx); err != nil {
+	if err := g.locker.Ready(survey.WithTokenCheck(ctx, true)); err != nil {
 		if quarantine, is := errors.AsType[*redlock.QuarantineError](err); is {
 			return shortError{quarantineReply(quarantine), err}
 		}

@@ -8,12 +8,14 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/gateway"
 )
 
-// The other profiles of package exceptions run in package chaos. scripts/simulate selects this one by its name.
+// The other profiles of package exceptions run in package chaos. scripts/simulate selects these by their names.
 func TestSimulation(t *testing.T) {
 	seedCount := 20
 	if testing.Short() {
 		seedCount = 2
 	}
-	p := exceptions.Libraries(gateway.PlaceholderScript)
-	t.Run(p.Name, func(t *testing.T) { p.Test(t, seeds.Selected(t, seedCount)) })
+	libraries := exceptions.Libraries(gateway.PlaceholderScript)
+	for _, p := range []exceptions.Profile{libraries, libraries.WithoutTokens("tokenless-scripts")} {
+		t.Run(p.Name, func(t *testing.T) { p.Test(t, seeds.Selected(t, seedCount)) })
+	}
 }

@@ -35,7 +35,7 @@ func newLocker(ctx context.Context, client redis.UniversalClient, replicas int, 
 			node.Replicas = cmp.Or(replicas, redlock.NoReplicas)
 		}
 	}
-	opts = append(opts, redlock.WithTTL(lockTTL), redlock.WithMaxTTL(lockTTL))
+	opts = append([]redlock.Option{redlock.WithTTL(lockTTL), redlock.WithMaxTTL(lockTTL)}, opts...)
 	locker, err := redlock.NewWithClients([]redlock.Client{node}, opts...)
 	if err != nil {
 		return nil, err

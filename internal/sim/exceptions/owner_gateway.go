@@ -6,6 +6,7 @@ import (
 	"net"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -102,26 +103,34 @@ type commandOwner struct {
 	asksForSlot bool
 	// keys has the keys that the owner may hold. The owner's state guards it.
 	keys []string
+	// token is the latest token that the owner has got.
+	token atomic.Int64
 }
 
 func (o *commandOwner) acquire(r *rng.Rand) {
 	f := oneOf(r, o.frontends...)
 	ttl, sent := someTTL(r, f.maxTTL), time.Now()
-	args := o.withPermits("LOCK.ACQUIRE", lockName, o.name, ttl.Milliseconds(), "TOKEN")
+	args, asksForToken := o.withPermits("LOCK.ACQUIRE", lockName, o.name, ttl.Milliseconds()), !o.tokenless || r.Share(0.25)
+	if asksForToken {
+		args = append(args, "TOKEN")
+	}
 	if o.asksForSlot {
 		args = append(args, "SLOT")
 	}
 	reply, command := o.send(r, f, 0, args...)
-	fields, _ := reply.([]any)
-	if len(fields) == 0 || fields[0] != int64(1) {
+	fields, isArray := reply.([]any)
+	if !isArray {
+		fields = []any{reply}
+	}
+	if fields[0] != int64(1) {
 		return
 	}
 	keys := o.allKeys()
 	if o.asksForSlot {
-		keys = []string{redlock.PermitName(lockName, int(fields[2].(int64)))}
+		keys = []string{redlock.PermitName(lockName, int(fields[len(fields)-1].(int64)))}
 	}
-	if len(keys) == 1 {
-		o.judge.issued(keys[0], uint64(fields[1].(int64)), sent, command)
+	if len(keys) == 1 && asksForToken {
+		o.gotToken(keys[0], fields[1].(int64), sent, command)
 	}
 	o.state.Lock()
 	o.keys = keys
@@ -129,7 +138,25 @@ func (o *commandOwner) acquire(r *rng.Rand) {
 	o.told(keys, sent.Add(validity(ttl)), command)
 }
 
+// gotToken lets the judge check a token that must be new.
+func (o *commandOwner) gotToken(key string, token int64, sent time.Time, command string) {
+	o.judge.issued(key, uint64(token), sent, command)
+	o.token.Store(token)
+}
+
+// askForToken sends LOCK.TOKEN, which returns the owner's latest token or a new one.
+func (o *commandOwner) askForToken(r *rng.Rand) {
+	sent := time.Now()
+	reply, command := o.send(r, oneOf(r, o.frontends...), 0, "LOCK.TOKEN", lockName, o.name)
+	if token, is := reply.(int64); is && token != o.token.Load() {
+		o.gotToken(lockName, token, sent, command)
+	}
+}
+
 func (o *commandOwner) keep(r *rng.Rand) {
+	if o.tokenless && o.permits == 1 && r.Share(0.2) {
+		o.askForToken(r)
+	}
 	//nolint:gocritic // a repeated choice is more likely
 	o.choose(r, o.extend, o.extend, o.extend, o.acquire, func(r *rng.Rand) { together(r, o.acquire, o.extend) })
 }

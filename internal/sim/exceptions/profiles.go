@@ -17,13 +17,24 @@ type Profile struct {
 	setUp  func(w *world, r *rng.Rand)
 }
 
+// WithoutTokens returns the profile under another name, with gateways whose Lockers have the default WithoutToken.
+func (p Profile) WithoutTokens(name string) Profile {
+	setUp := p.setUp
+	p.Name, p.setUp = name, func(w *world, r *rng.Rand) {
+		w.tokenless = true
+		setUp(w, r)
+	}
+	return p
+}
+
 // Profiles returns all profiles but [Libraries].
 func Profiles() []Profile {
 	takeovers := []string{"takeovers", "tokens", "promises in quarantine", "openings after a loss"}
 	commands := []string{"promises", "successful commands", "openings after a loss"}
+	locks := Profile{"gateway", takeovers, 25 * time.Second, func(w *world, r *rng.Rand) { setUpCommands(w, r, 1) }}
+	slots := Profile{"slots", []string{"takeovers", "promises in quarantine"}, 20 * time.Second, func(w *world, r *rng.Rand) { setUpCommands(w, r, 2) }}
 	return []Profile{
-		{"gateway", takeovers, 25 * time.Second, func(w *world, r *rng.Rand) { setUpCommands(w, r, 1) }},
-		{"slots", []string{"takeovers", "promises in quarantine"}, 20 * time.Second, func(w *world, r *rng.Rand) { setUpCommands(w, r, 2) }},
+		locks, slots, locks.WithoutTokens("tokenless-locks"), slots.WithoutTokens("tokenless-permits"),
 		{"recover", takeovers, 25 * time.Second, setUpRecover},
 		{"holds", []string{"holds", "openings after a loss"}, 40 * time.Second, setUpHolds},
 		{"restart", []string{"promises", "read-only commands", "openings"}, 25 * time.Second, setUpRestart},

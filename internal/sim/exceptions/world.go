@@ -69,6 +69,8 @@ type world struct {
 	forgottenKeeps, forgottenReleases float64
 	// favorite chooses the call that holders prefer. A run that has many calls of one kind finds the faults that need several.
 	favorite int
+	// tokenless is true if leases have a token only if their owner asks for it.
+	tokenless bool
 
 	mu sync.Mutex
 	// calmUntil is the time before which no server crashes.
@@ -147,8 +149,11 @@ func (w *world) options(client int, nodes []int) (all []*redis.Options) {
 func (w *world) newLocker(client int, nodes []int, maxTTL, ahead time.Duration) *redlock.Locker {
 	m := machine.New()
 	m.WallAhead = ahead
-	locker, err := redlock.New(w.options(client, nodes),
-		redlock.WithClock(m), redlock.WithGuard(w.policy), redlock.WithMaxTTL(maxTTL), redlock.WithTTL(maxTTL))
+	opts := []redlock.Option{redlock.WithClock(m), redlock.WithGuard(w.policy), redlock.WithMaxTTL(maxTTL), redlock.WithTTL(maxTTL)}
+	if w.tokenless {
+		opts = append(opts, redlock.WithoutToken())
+	}
+	locker, err := redlock.New(w.options(client, nodes), opts...)
 	if err != nil {
 		panic(err) // the options are constants
 	}

@@ -87,6 +87,13 @@ func (s *Server) StepClock(d time.Duration) {
 	s.wall.Step(d)
 }
 
+// CountEviction makes the server report that it has evicted a key of another application.
+func (s *Server) CountEviction() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.evictions++
+}
+
 // SetClockRate sets the rate of the server's clock from now on: 1.01 is one percent fast.
 func (s *Server) SetClockRate(rate float64) {
 	s.mu.Lock()

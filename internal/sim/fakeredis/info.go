@@ -20,7 +20,7 @@ func info(e *execution) Reply {
 		"persistence": s.persistenceSection(),
 		"replication": fmt.Sprintf("# Replication\r\nrole:master\r\nmaster_replid:%s\r\nmaster_replid2:%s\r\n",
 			digest(s.run()), strings.Repeat("0", 40)) + s.replicas.info(s.name),
-		"stats": fmt.Sprintf("# Stats\r\nevicted_keys:0\r\nsync_full:0\r\nsync_partial_ok:%d\r\n", s.replicas.returns),
+		"stats": fmt.Sprintf("# Stats\r\nevicted_keys:%d\r\nsync_full:0\r\nsync_partial_ok:%d\r\n", s.evictions, s.replicas.returns),
 	}
 	if len(e.args) == 2 {
 		return Bulk(sections[strings.ToLower(e.args[1])])

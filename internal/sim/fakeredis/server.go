@@ -51,6 +51,7 @@ type Server struct {
 	lostShare float64    // share of published messages that are lost
 	refuse    func(Command) string
 	replicas  replicas
+	evictions int // the value of evicted_keys
 }
 
 // A Config configures a server.

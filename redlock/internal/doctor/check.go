@@ -14,6 +14,8 @@ import (
 type Check struct {
 	// Name is the name of the trial lock that is acquired, renewed and released on each node.
 	Name string
+	// IsNamed is true if the caller has chosen Name.
+	IsNamed bool
 	// WatchTime is how long the nodes' clocks are observed.
 	WatchTime time.Duration
 
@@ -52,11 +54,14 @@ func (c Check) Run(ctx context.Context, engine *quorum.Engine, key string) (Chec
 	if err != nil {
 		return CheckReport{}, err
 	}
-	rtts, err := c.watchClocks(ctx, engine, key)
-	if err != nil {
+	x := observations{Check: c, nodes: nodes, guards: Guards(guards), need: engine.Need()}
+	if x.excuseDeniedName(key); x.deniedName {
+		key = quorum.ProbeKey
+	}
+	if x.rtts, err = c.watchClocks(ctx, engine, key); err != nil {
 		return CheckReport{}, err
 	}
-	x := observations{Check: c, nodes: nodes, guards: Guards(guards), rtts: rtts, states: engine.Nodes(), need: engine.Need()}
+	x.states = engine.Nodes()
 	return x.report(), nil
 }
 

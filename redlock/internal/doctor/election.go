@@ -28,7 +28,7 @@ func canElect(s nodeFacts) []Finding {
 		return finding(Warning, "no-election",
 			fmt.Sprintf("the Cluster has too few shards (%d) for a failover: a replica needs the votes of a majority of the primaries (%d), "+
 				"and the failed one does not vote", shards, need),
-			noFailoverRisk, fmt.Sprintf("run at least %d primaries that have slots, or use Sentinel", minShards))
+			noFailoverRisk+", unless your provider promotes a replica", fmt.Sprintf("run at least %d primaries that have slots, or use Sentinel", minShards))
 	}
 	var best string      // the replica that would get the most votes
 	var missing []string // the votes that it would not get

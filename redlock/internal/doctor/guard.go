@@ -156,7 +156,7 @@ func mayVote(s nodeFacts) []Finding {
 			"wait before you restart the next node")
 	case DataLost:
 		return finding(Warning, "data-lost",
-			"in quarantine "+left+": flushed or replaced", risk,
+			"in quarantine "+left+": lost its data in a crash or by eviction, or was flushed or replaced", risk,
 			"wait, and find out why the server lost its data")
 	case Voting, VotingUnknown:
 	}

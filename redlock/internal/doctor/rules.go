@@ -24,6 +24,8 @@ type observations struct {
 	rtts   []time.Duration
 	states []quorum.NodeState
 	need   int
+	// deniedName is true if a node has denied access to the default name of the trial lock.
+	deniedName bool
 }
 
 // nodeFacts holds the observations about one node, which are the input of the node rules.
@@ -50,7 +52,7 @@ func (s nodeFacts) failed() error {
 // nodeRules are the checks that run on every node. Each rule is named after a property that a node should have. The rule
 // returns a finding only if the node is known to lack the property.
 var nodeRules = []func(nodeFacts) []Finding{
-	takesPart, triesFreeLock, isMaster, isIndependent, keepsKeys, hasMemory, hasMemoryForNames, isPersistent, isNewEnough, allowsDiagnostics,
+	takesPart, triesFreeLock, isOneServer, isMaster, isIndependent, keepsKeys, hasMemory, hasMemoryForNames, isPersistent, isNewEnough, allowsDiagnostics,
 	clockRunsRight, clockHasNotStepped, repliesInTime, acceptsClient, mayVote, asksForPassword, hidesPassword, usesOneDatabase,
 	reportsFacts, staysOutOfQuarantine,
 	onGroup(hasDistinctReplicas), onGroup(canConfirm), onGroup(hasWorkingReplicas), onGroup(hasSpareReplicas),
@@ -98,7 +100,7 @@ func (x observations) report() CheckReport {
 	}
 	r.Unchecked = append(r.Unchecked, "the settings of other clients")
 	r.Findings = slices.Concat(r.Findings,
-		x.trials(), x.sameServers(), x.fleetSize(), x.quarantines(), x.sameMaxTTL(), x.clockOffsets(), x.oneHost())
+		x.asksForName(), x.trials(), x.sameServers(), x.fleetSize(), x.quarantines(), x.sameMaxTTL(), x.clockOffsets(), x.oneHost())
 	slices.SortStableFunc(r.Findings, func(a, b Finding) int { return cmp.Compare(b.Severity, a.Severity) })
 	return r
 }
@@ -133,6 +135,15 @@ func (s nodeFacts) mayRun(command string) []Finding {
 	return blindSpot("rights", "what "+command+" would show", "the Redis user cannot run "+command,
 		"problems may be overlooked: "+s.skippedWithout(command),
 		"grant the user "+rule+", or run the check as another user (neither helps if the command is renamed)")
+}
+
+func isOneServer(s nodeFacts) []Finding {
+	if len(s.Survey.RunIDs) == 0 {
+		return nil
+	}
+	return finding(Fault, "several-servers", "the address leads to several servers (run_id "+strings.Join(s.Survey.RunIDs, " and ")+")",
+		"two clients can hold the same lock, one on each server",
+		"run only one server behind this address, or give each server an address of its own, and list all of them as nodes")
 }
 
 func isMaster(s nodeFacts) []Finding {

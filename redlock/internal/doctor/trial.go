@@ -109,12 +109,43 @@ func (s nodeFacts) lacking() string {
 	return ""
 }
 
-// triesFreeLock notes a trial that has found its lock taken.
-func triesFreeLock(s nodeFacts) []Finding {
-	if s.Tried.Verdict != quorum.Other {
+// excuseDeniedName notes whether a node has denied access to key, the default key of the trial lock. That is no failure of the
+// node, so if the Redis user lacks nothing else, the node counts as one that could not be tried.
+func (x *observations) excuseDeniedName(key string) {
+	isOfKey := func(rule string) bool { return strings.HasSuffix(rule, key) }
+	for i := range x.nodes {
+		n := &x.nodes[i]
+		missing := n.Survey.Primary
+		refusal, is := errors.AsType[*quorum.NodeError](n.Tried.Err)
+		if x.IsNamed || !is || refusal.Code != "NOPERM" || !slices.ContainsFunc(missing.Denied, isOfKey) {
+			continue
+		}
+		x.deniedName = true
+		if len(missing.Unknown) == 0 && len(slices.DeleteFunc(slices.Clone(missing.Denied), isOfKey)) == 0 {
+			n.Tried, n.Survey.RenewErr, n.Survey.ReleaseErr = quorum.Answer{Verdict: quorum.Free}, nil, nil
+		}
+	}
+}
+
+// asksForName reports that the trial lock needs another name.
+func (x observations) asksForName() []Finding {
+	if !x.deniedName {
 		return nil
 	}
-	return unchecked("renewals and releases, because the test lock is held")
+	return finding(Warning, "test-name", "the Redis user may not use the name of the test lock, "+x.Name,
+		"problems may be overlooked: acquiring, renewing and releasing a lock were not tried",
+		"pass a name that the user may lock to WithCheckName, such as jobs:check if your locks begin with jobs:")
+}
+
+// triesFreeLock notes a trial that has found its lock taken, or that excuseDeniedName has excused.
+func triesFreeLock(s nodeFacts) []Finding {
+	if s.Tried.Verdict == quorum.Other {
+		return unchecked("renewals and releases, because the test lock is held")
+	}
+	if s.Tried.Verdict == quorum.Free {
+		return unchecked("whether locks work, because the name of the test lock is denied")
+	}
+	return nil
 }
 
 // lacksOtherRights reports whether the trial has passed, but only because it does not need everything that clients do. For example,
@@ -124,7 +155,7 @@ func (s nodeFacts) lacksOtherRights() bool {
 	isNeeded := func(missing []string) bool {
 		return slices.ContainsFunc(missing, func(rule string) bool { return rule != "+info" && rule != "INFO" }) // other rules report INFO
 	}
-	return isUnexplained && (isNeeded(s.Survey.Primary.Denied) || isNeeded(s.Survey.Primary.Unknown))
+	return isUnexplained && s.Tried.Verdict != quorum.Free && (isNeeded(s.Survey.Primary.Denied) || isNeeded(s.Survey.Primary.Unknown))
 }
 
 // trials reports the nodes that grant a lock, but cannot do all that follows.

@@ -94,6 +94,7 @@ func WithFlagNames(text string) string { return flagNames.Replace(text) }
 
 var flagNames = strings.NewReplacer(
 	"redlock.WithGuard(redlock.GuardOff)", "--guard off",
+	"WithCheckName", "--name",
 	"set Certificates in the client's TLSConfig", "set --nodes-cert and --nodes-key",
 	" or Locker.Bootstrap with Forced", "",
 	" or Locker.Bootstrap", "",

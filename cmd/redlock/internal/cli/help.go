@@ -30,4 +30,4 @@ type Output struct {
 
 // GuardStates describes the JSON field "guard", which several commands print.
 const GuardStates = `State of the restart guard: "voting" (the node grants locks), "never-voted" (it is new, or has restarted ` +
-	`without its data), "restarted", "data-lost" (it was flushed or replaced) or "unknown".`
+	`without its data), "restarted", "data-lost" (it has crashed, evicted keys, or was flushed or replaced) or "unknown".`

@@ -38,7 +38,7 @@ func describeQuarantine(g redlock.NodeGuard) string {
 	why := " (" + map[redlock.VotingState]string{
 		redlock.NeverVoted: "new, or restarted without its data", // nothing on the server tells the two apart
 		redlock.Restarted:  "restarted",
-		redlock.DataLost:   "flushed or replaced",
+		redlock.DataLost:   "lost its data in a crash or by eviction, or was flushed or replaced",
 	}[g.State] + ")"
 	if g.State == redlock.Restarted && g.Cause != "" {
 		why = ", because " + g.Reason

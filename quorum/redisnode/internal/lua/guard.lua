@@ -20,7 +20,8 @@
 -- Returns {run, born, up, flags, tmax, size, top, s, us, lowered, replicas, raised}:
 --   run, born  see the fields below
 --   up         the uptime in seconds, or 0 if the clock was set back to before the start of the process
---   flags      the sum of 1 if the server votes, 2 if it remembers having voted, and 4 if it has forgotten having voted
+--   flags      the sum of 1 if the server votes, 2 if it remembers having voted, 4 if it has forgotten having voted, and 8
+--              if it has evicted keys
 --   tmax       the longest MaxTTL of any client, in milliseconds
 --   size       the number of nodes in the fleet
 --   top        an upper bound of all token counters on this server
@@ -135,6 +136,8 @@ if not looks and ARGV[5] == run and open ~= run and whole(ARGV[6]) == born then
   end
 end
 
-local flags = (open == run and 1 or 0) + (open and 2 or 0) + (forgot and 4 or 0)
+local stats = redis.pcall('INFO', 'stats') -- only for a warning, so the guard must work without it
+local evicted = type(stats) == 'string' and string.find(stats, 'evicted_keys:[1-9]')
+local flags = (open == run and 1 or 0) + (open and 2 or 0) + (forgot and 4 or 0) + (evicted and 8 or 0)
 return {run, born, max(tonumber(up), 0), flags, tmax, tonumber(ARGV[2]), max(cur, prev, floor), seconds, fraction,
   whole(known[12]), tonumber(string.match(replication, 'connected_slaves:(%d+)') or 0), raised}

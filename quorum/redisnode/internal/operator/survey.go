@@ -35,9 +35,21 @@ type surveyor struct {
 // Survey asks the node's server for the permissions of the lock's user. On a replicated group it also asks the replicas, and the
 // Sentinels or the Cluster's other primaries, even if the primary is down. It changes nothing.
 func (s *Server) Survey(ctx context.Context, request survey.Request, seen *quorum.NodeExamination) (r survey.Report) {
-	if request.OnlyRenewal {
+	switch {
+	case request.OnlyRenewal:
 		return survey.Report{RenewErr: s.tryRenewal(ctx)}
+	case request.OnlyTokens:
+		return survey.Report{TokenErr: s.checkTokenRights(ctx)}
 	}
+	r = s.surveyServers(ctx, request, seen)
+	if seen.RunID != "" && !seen.IsSentinel && !s.BehindSentinel && (s.Group == nil || s.Group.Sentinel == nil && s.Group.Tag == "") {
+		r.RunIDs = s.findTwoPrimaries(ctx)
+	}
+	return r
+}
+
+// surveyServers is Survey for a complete report, except for its RunIDs.
+func (s *Server) surveyServers(ctx context.Context, request survey.Request, seen *quorum.NodeExamination) (r survey.Report) {
 	v := &surveyor{Server: s, Request: request, seen: seen}
 	v.logins, v.views = make(map[string]replicationLogin), make(map[string]map[string]survey.Member)
 	var shard, shardOfSeeds shard

@@ -26,6 +26,9 @@ func (v *surveyor) readReplicationLogin(ctx context.Context, client *redis.Clien
 	}
 	user, userErr := client.ConfigGet(ctx, "masteruser").Result()
 	if password, known := client.ConfigGet(ctx, "masterauth").Val()["masterauth"]; known && userErr == nil {
+		if password == "" && from.Config["tls-replication"] == "yes" {
+			return // the server may log in with its certificate, which the survey does not have
+		}
 		v.mu.Lock()
 		defer v.mu.Unlock()
 		v.logins[from.Addr] = replicationLogin{user["masteruser"], password}

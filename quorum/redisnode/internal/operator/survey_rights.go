@@ -11,6 +11,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/internal/survey"
+	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/wire"
 )
 
 // This file finds out which commands a server would refuse, without changing anything. A replica rejects every write, so a trial
@@ -27,7 +28,7 @@ type probe struct {
 func (v *surveyor) lockProbes() []probe {
 	lock, meta := v.LockPrefix+v.Key, v.MetaKey
 	token := ownPrefix + v.LockPrefix + "token:" + lock
-	probes := []probe{
+	probes := append([]probe{
 		{lock, []any{"eval", "return 1", 1, lock}},
 		{lock, []any{"evalsha", strings.Repeat("0", 40), 1, lock}},
 		{"", []any{"time"}},
@@ -37,9 +38,7 @@ func (v *surveyor) lockProbes() []probe {
 		{lock, []any{"pexpire", lock, "never"}},
 		{"", []any{"del", lock + ":" + rand.Text()}}, // the lock itself may be in use
 		{token, []any{"set", token, "", "px", 0}},
-		{meta, []any{"hmget", meta, ""}},
-		{meta, []any{"hset", meta, "a", "b", "without a value"}},
-	}
+	}, v.metaProbes()...)
 	if v.Guarded {
 		probes = append(probes, probe{meta, []any{"hdel", meta, ""}}, probe{"", []any{"info", "cluster"}})
 	}
@@ -50,6 +49,24 @@ func (v *surveyor) lockProbes() []probe {
 		probes = append(probes, probe{"", []any{"cluster", "slots"}})
 	}
 	return probes
+}
+
+// metaProbes returns a probe for each command that fencing tokens need on the hash with the node's state.
+func (s *Server) metaProbes() []probe {
+	return []probe{{s.MetaKey, []any{"hmget", s.MetaKey, ""}}, {s.MetaKey, []any{"hset", s.MetaKey, "a", "b", "without a value"}}}
+}
+
+// checkTokenRights returns an error if the server refuses what the fencing tokens of all locks need. It cannot check the counters,
+// whose keys depend on the locks' names. The error does not quote the reply: a denied key would pass for one of a single lock.
+func (s *Server) checkTokenRights(ctx context.Context) error {
+	client, closeClient := s.cancelableClient(ctx)
+	defer closeClient()
+	refuses := func(err error) bool { return s.Code(err) == "NOPERM" || isUnknownCommand(err) }
+	if !slices.ContainsFunc(send(ctx, client, s.metaProbes()), refuses) {
+		return nil
+	}
+	return s.Failure(wire.ServerError("NOPERM the Redis user cannot get fencing tokens"),
+		"+hmget +hset ~"+s.MetaKey+" and the token counters of its locks, or do without tokens (WithoutToken)")
 }
 
 // send returns the error of each probe.

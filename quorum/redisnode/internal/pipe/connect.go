@@ -72,6 +72,7 @@ func (p *Pipe) open(now time.Time) bool {
 		p.opening.attempts = slices.Delete(p.opening.attempts, 1, 2)
 	}
 	p.reconnector.noteUse()
+	p.checkHost()
 	ctx, cancel := context.WithTimeout(p.base, p.Connector.Timeout())
 	a := &dialAttempt{began: now, cancel: cancel}
 	p.opening.attempts = append(p.opening.attempts, a)

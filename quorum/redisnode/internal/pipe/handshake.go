@@ -66,7 +66,7 @@ func (p *Pipe) prepare(ctx context.Context, l *link, cn *redis.Conn) (*quorum.Gu
 	guard := p.guard
 	p.mu.Unlock()
 	if guard == nil {
-		return nil, nil // without a guard there is no state
+		return nil, p.askForEvictions(ctx, cn) // without a guard there is no state
 	}
 	state, err := p.guardHandshake(ctx, cn, guard)
 	if err != nil {
@@ -90,6 +90,7 @@ func (p *Pipe) guardHandshake(ctx context.Context, cn *redis.Conn, g *quorum.Gua
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		p.checkMaxTTL(reply)
+		p.noteEviction(reply.HasEvicted())
 	}
 	return state, err
 }
@@ -120,6 +121,7 @@ func (p *Pipe) guardAnswer(l *link, r *request, reply wire.StateReply) *request 
 		l.stale = true // the connection now leads to a different server process
 	}
 	p.checkMaxTTL(reply)
+	p.noteEviction(reply.HasEvicted())
 	p.noteGuardState(l, state)
 	p.health.noteGuard(state, now)
 	r.settled = true

@@ -48,6 +48,8 @@ type Config struct {
 	BehindSentinelClient bool
 	// LacksCredentials is true if the node looks up its primary, and logs in nowhere.
 	LacksCredentials bool
+	// HasEmptyHost is true if the node's URL has no host.
+	HasEmptyHost bool
 }
 
 // A Pipe is the connections of one node, and the requests that wait for them. All methods are safe for concurrent use.

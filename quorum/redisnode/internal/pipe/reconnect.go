@@ -13,7 +13,7 @@ import (
 
 // The quarantine of a restarted server begins with the first handshake. If an idle node waited for its next request to
 // reconnect, that request would start the quarantine and fail, however long ago the restart was. So a node whose engine has
-// called WatchQuarantine checks its connection periodically, and opens a new one if it has none. The check sends nothing.
+// called WatchQuarantine checks its connection periodically, and opens a new one if it has none. While the node is idle, the check sends nothing.
 // Replicated groups do not need it, because they check their term once a second.
 //
 // The same check keeps the node's health current, so it also runs without the restart guard.
@@ -38,6 +38,8 @@ type reconnector struct {
 	// dialAt is the earliest time for the next reconnection: backoff after the previous one.
 	dialAt  time.Time
 	backoff time.Duration
+	// evictionsCheckedAt is when recheckEvictions last sent a request.
+	evictionsCheckedAt time.Time
 	// isUsed is true once a request has made the node connect, and isTrying while tryLogin runs.
 	isUsed, isTrying bool
 }
@@ -77,6 +79,8 @@ func (p *Pipe) checkConnection(now time.Time) {
 			}
 		case l.state != nil && !l.state.Open && p.guardClient.SawOpen:
 			p.spawn(r.quarantined)
+		default:
+			p.recheckEvictions(l, now)
 		}
 	}
 	p.wakeBy(r.checkAt, now)

@@ -13,11 +13,11 @@ import (
 // Listeners are the functions that receive the pipe's reports, each in a goroutine that Close waits for. Any may be nil. The
 // methods OnWarning, OnNewInstallation and OnRaisedMaxTTL of redisnode.Node describe the reports.
 type Listeners struct {
-	// Warning, HiddenReplicas and NoCredentials are each called at most once. They are separate, so that one warning does not
-	// suppress another.
-	Warning, HiddenReplicas, NoCredentials func(warning string)
-	NewInstallation                        func(from, to string)
-	RaisedMaxTTL                           func(from time.Duration)
+	// The listeners for warnings are each called at most once. They are separate, so that one warning does not suppress another.
+	Warning, HiddenReplicas, NoCredentials, Evicted, EmptyHost func(warning string)
+
+	NewInstallation func(from, to string)
+	RaisedMaxTTL    func(from time.Duration)
 }
 
 // SetListeners lets set change the listeners.
@@ -56,6 +56,16 @@ func (p *Pipe) reportRaisedMaxTTL(from time.Duration) {
 func (p *Pipe) checkInstallation(from, to *lookup.Candidate) {
 	if report := p.listeners.NewInstallation; report != nil && from != nil && !to.SameInstallation(from) && to.Addr != from.Addr {
 		p.spawn(func() { report(from.Addr, to.String()) })
+	}
+}
+
+// checkHost warns of a URL without a host. It does not wait for a connection, which usually fails then. The caller holds mu.
+func (p *Pipe) checkHost() {
+	if warn := p.listeners.EmptyHost; warn != nil && p.HasEmptyHost {
+		p.listeners.EmptyHost = nil
+		p.spawn(func() {
+			warn("the URL has no host, which means localhost: check whether a variable is not set, or write localhost")
+		})
 	}
 }
 

@@ -100,6 +100,9 @@ func (r StateReply) State(g *quorum.Guard) (*quorum.GuardState, time.Duration, e
 	}, time.Duration(n[guardSeconds])*time.Second + time.Duration(n[guardMicros])*time.Microsecond, nil
 }
 
+// HasEvicted reports whether the server has evicted keys since it started. The reply of guard.lua is valid.
+func (r StateReply) HasEvicted() bool { return r.numbers[guardFlags]&8 != 0 }
+
 // RaisedFrom returns the MaxTTL that the server had stored before, if the call of guard.lua has raised it. The reply is valid.
 func (r StateReply) RaisedFrom() (from time.Duration, raised bool) {
 	if len(r.numbers) <= guardRaisedFrom {

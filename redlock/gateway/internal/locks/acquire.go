@@ -21,6 +21,8 @@ type Request struct {
 	Renew bool
 	// Slot means that the client learns which permit it gets.
 	Slot bool
+	// Token means that the client learns the fencing token, so the lease must have one.
+	Token bool
 }
 
 const (
@@ -41,13 +43,19 @@ func (m *Manager) AcquireWaiting(ctx context.Context, r Request, gone func() boo
 	}
 	waiting, cancel := context.WithTimeout(ctx, r.Wait)
 	defer cancel()
-	lease, err := m.locker.Acquire(waiting, r.Name, r.options()...)
+	// A waiter does not override WithoutToken. The holder's release would issue its token, and so fail without the permissions.
+	waiter := r
+	waiter.Token = false
+	lease, err := m.locker.Acquire(waiting, r.Name, waiter.options()...)
 	switch {
 	case err == nil && ctx.Err() != nil: // the command was canceled, so the client will not learn of the lease
 		m.releaseInBackground(lease)
 		return nil, context.Cause(ctx)
 	case err == nil:
 		m.remember(lease, r.Label, r.Renew)
+		if r.Token && lease.Token() == 0 {
+			return m.addToken(ctx, r, lease, gone)
+		}
 		return lease, nil
 	case ctx.Err() != nil:
 		return nil, context.Cause(ctx)
@@ -59,6 +67,19 @@ func (m *Manager) AcquireWaiting(ctx context.Context, r Request, gone func() boo
 	return nil, err
 }
 
+// addToken replaces plain, a new lease of which the client does not know yet, by one with a token. If that fails, it releases plain.
+func (m *Manager) addToken(ctx context.Context, r Request, plain *redlock.Lease, gone func() bool) (*redlock.Lease, error) {
+	if gone() {
+		m.discard([]*redlock.Lease{plain})
+		return nil, ErrLate
+	}
+	lease, err := m.TryAcquire(ctx, r, gone)
+	if lease == nil {
+		m.discard([]*redlock.Lease{plain})
+	}
+	return lease, err
+}
+
 // options returns the redlock options for the requested lease.
 func (r Request) options() []redlock.AcquireOption {
 	opts := leaseOptions(redlock.WithTTL(r.TTL), redlock.WithHolder(r.Label), redlock.WithPermits(max(r.Permits, 1)))
@@ -67,6 +88,9 @@ func (r Request) options() []redlock.AcquireOption {
 	}
 	if r.Permits > 1 && !r.Slot {
 		opts = append(opts, redlock.WithAnySlot())
+	}
+	if r.Token {
+		opts = append(opts, redlock.WithToken())
 	}
 	if !r.Renew {
 		opts = append(opts, redlock.WithoutRenewal())

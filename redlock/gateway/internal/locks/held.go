@@ -98,7 +98,7 @@ func (m *Manager) extendCached(ctx context.Context, o OwnedLock, ttl time.Durati
 }
 
 // adopt resumes and caches a lease that the owner acquired through another gateway, or through this gateway before a
-// restart. It extends the lease to ttl; a ttl of 0 keeps the remaining time. The lease's value on the nodes does not
+// restart. It extends the lease to ttl. The lease's value on the nodes does not
 // change, so another gateway that is renewing the lease can continue to do so. adopt returns nil if the owner does not hold
 // the lock. It fails while too many nodes are in quarantine.
 func (m *Manager) adopt(ctx context.Context, o OwnedLock, ttl time.Duration) (*redlock.Lease, error) {
@@ -116,7 +116,8 @@ func (m *Manager) adopt(ctx context.Context, o OwnedLock, ttl time.Duration) (*r
 }
 
 // resume looks up the owner's lease on the nodes and resumes it. If no value has a majority, as after a recovery that
-// failed halfway, resume recovers the lock instead: it replaces the owner's values with a new lease.
+// failed halfway, resume recovers the lock instead: it replaces the owner's values with a new lease. A ttl of 0 keeps
+// the remaining time.
 //
 // late is called after the lookup. If it returns true, the lookup took so long that it may have found a newer lease than
 // the command was meant for, and resume returns errSlowLookup.
@@ -193,23 +194,47 @@ func (m *Manager) release(ctx context.Context, o OwnedLock, late func() bool) (b
 // than a token that any gateway has returned to the owner before.
 //
 // Token always asks the nodes, because another gateway may have issued a greater token for a cached lease. If the lease is
-// not cached, or the nodes cannot confirm its latest token, resuming the lease issues a new token. Resuming fails while too
+// not cached, has no token, or the nodes cannot confirm its latest token, resuming the lease issues a new one. Resuming fails while too
 // many nodes are in quarantine, because asking for a token, unlike a renewal, does not assert that the owner still holds
 // the lock.
 func (m *Manager) Token(ctx context.Context, o OwnedLock) (token uint64, err error) {
 	_, err = m.onPermit(ctx, o, func(o OwnedLock) (held bool, err error) {
-		if entry := m.find(o.Name, o.Label); entry != nil {
+		entry := m.find(o.Name, o.Label)
+		if entry != nil {
 			token, held, err = entry.lease.LatestToken(ctx)
 			if held || err != nil && !isLostOrReleased(err) {
 				return held, err
 			}
 		}
-		lease, err := m.adopt(ctx, o, 0)
-		if lease != nil {
-			token = lease.Token()
-		}
-		return lease != nil, err
+		token, err = m.issueToken(ctx, o, entry)
+		return token > 0, err
 	})
+	return token, err
+}
+
+// issueToken resumes the owner's lease with a new fencing token, and returns that token, or 0 if the owner does not hold the lock.
+// cached is the owner's cached lease, or nil.
+func (m *Manager) issueToken(ctx context.Context, o OwnedLock, cached *cachedLease) (token uint64, err error) {
+	_, err = m.withKeyedMutex(ctx, o.Name, func() (*redlock.Lease, error) {
+		lease, err := m.resume(ctx, o, 0, neverLate, redlock.WithToken())
+		if err != nil {
+			return nil, err
+		}
+		token = lease.Token()
+		switch { // Detach fails only if the lease is already lost or released
+		case cached == nil || cached.lease.Token() != 0:
+			m.rememberResumed(lease, o.Label)
+		case cached.renews: // that lease stays cached, so that a release or a new acquisition ends its renewal
+			_, _ = lease.Detach()
+		default:
+			m.rememberResumed(lease, o.Label)
+			_, _ = cached.lease.Detach() // its expiry would count as a loss
+		}
+		return lease, nil
+	})
+	if notOwner(err) {
+		return 0, nil
+	}
 	return token, err
 }
 

@@ -20,7 +20,8 @@ import (
 // Invariants:
 //   - A release or extension affects exactly one acquisition, identified by a value that was looked up after the command
 //     arrived. It never acts on the lock name alone.
-//   - If several leases were acquired for one name, the cache holds the lease with the greatest fencing token.
+//   - If several leases were acquired for one name, the cache holds the lease with the greatest fencing token. A lease is
+//     released without its owner's request only if tokens prove that it has been superseded.
 type Manager struct {
 	locker *redlock.Locker
 	// background tracks releases that continue after the client has received its reply.
@@ -67,8 +68,9 @@ func New(locker *redlock.Locker) *Manager {
 	}
 }
 
-// baseOptions come first in the options of every lease. They ask for a token because the Manager orders leases by their tokens.
-var baseOptions = layer.OwnLease(context.Background(), redlock.WithToken(), layer.BackgroundHooks)
+// baseOptions come first in the options of every lease. They keep a Locker's default WithoutToken, because the Redis user may
+// have no access to tokens. Only the commands that return a token override it.
+var baseOptions = layer.OwnLease(context.Background(), layer.BackgroundHooks)
 
 // leaseOptions returns the options for a client's lease, in which own overrides the Locker's defaults.
 func leaseOptions(own ...redlock.AcquireOption) []redlock.AcquireOption {
@@ -124,14 +126,19 @@ func (m *Manager) detach(entry *cachedLease) bool {
 
 // remember caches a lease that was just acquired or recovered, and therefore has a new value on the nodes. If the cache
 // already has a lease with the same name, the lease with the smaller token has been superseded.
+//
+// Unless both leases have a token, their order is a guess, because this goroutine may have stalled since its acquisition. A wrong
+// guess must not free a lock that is in use, so the displaced lease then stays on the nodes, where its owner's commands find it.
 func (m *Manager) remember(lease *redlock.Lease, label string, renews bool) {
 	if lease.Shared() {
 		m.rememberShared(lease, label)
 		return
 	}
+	isValid := lease.Valid()
 	m.mu.Lock()
 	old, superseded := m.leases[lease.Name()], lease
-	if old == nil || old.lease.Token() <= lease.Token() {
+	isOrdered := old != nil && old.lease.Token() != 0 && lease.Token() != 0
+	if old == nil || isOrdered && old.lease.Token() <= lease.Token() || !isOrdered && isValid {
 		m.set(lease, label).renews = renews
 		if old != nil {
 			old.stopWatch()
@@ -141,7 +148,7 @@ func (m *Manager) remember(lease *redlock.Lease, label string, renews bool) {
 	m.mu.Unlock()
 	switch {
 	case old == nil:
-	case old.label == label: // the owner still relies on the earlier value, on nodes that have missed the takeover
+	case !isOrdered, old.label == label: // an owner still relies on its earlier value, on nodes that have missed the takeover
 		_, _ = superseded.Detach() // fails only if the lease is already lost or released
 	default:
 		m.releaseInBackground(superseded)
