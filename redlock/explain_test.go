@@ -59,7 +59,8 @@ func TestProveAcquire_LogsWhyItWaitsForNodes(t *testing.T) {
 		"all nodes are new": {
 			fleet: unopened, lines: 1,
 			want: []string{
-				"in quarantine for another 30s, because a new, restarted or flushed server may have lost locks; wait, or run `redlock bootstrap`",
+				"in quarantine for another 30s, because a new, restarted or flushed server may have lost locks, as may one that has crashed or evicts keys; " +
+					"wait, or run `redlock bootstrap`",
 				`nodes="mem-1, mem-2, mem-3"`,
 			},
 		},

@@ -28,6 +28,7 @@ var forwarders = map[string][]string{
 	"prefix + who + outageAdvice(failed)":            nil,
 	"warning":                                        {"deploymentWarning"},
 	"advice.NoCredentials":                           {"NoCredentials"},
+	"advice.Evicted":                                 {"Evicted"},
 	"stopped":                                        {"stopped"},
 	`"stampede: " + problem`:                         {"codecProblem"},
 	`"stampede: " + consequence + ": " + remedy`:     {"consequenceOf"},

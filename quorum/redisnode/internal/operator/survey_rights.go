@@ -11,7 +11,6 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/internal/survey"
-	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/wire"
 )
 
 // This file finds out which commands a server would refuse, without changing anything. A replica rejects every write, so a trial
@@ -65,7 +64,7 @@ func (s *Server) checkTokenRights(ctx context.Context) error {
 	if !slices.ContainsFunc(send(ctx, client, s.metaProbes()), refuses) {
 		return nil
 	}
-	return s.Failure(wire.ServerError("NOPERM the Redis user cannot get fencing tokens"),
+	return s.Failure(refusal("NOPERM the Redis user cannot get fencing tokens"),
 		"+hmget +hset ~"+s.MetaKey+" and the token counters of its locks, or do without tokens (WithoutToken)")
 }
 
