@@ -15,8 +15,11 @@ func TestNodeTimeout_IsLongerForOnlyNode(t *testing.T) {
 		nodes        int
 		ttl, timeout time.Duration
 	}{
-		{1, 150 * ms, 50 * ms}, {1, 2 * time.Second, 500 * ms}, {1, redlock.DefaultTTL, time.Second},
-		{3, 2 * time.Second, 100 * ms}, {3, redlock.DefaultTTL, 500 * ms},
+		{1, 150 * ms, 50 * ms},
+		{1, 2 * time.Second, 500 * ms},
+		{1, redlock.DefaultTTL, time.Second},
+		{3, 2 * time.Second, 100 * ms},
+		{3, redlock.DefaultTTL, 500 * ms},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			f := newFleet(t, tc.nodes)

@@ -156,7 +156,7 @@ func TestWithoutToken_IssuesTokensOnRequest(t *testing.T) {
 
 // The cache still has an earlier lease, which its owner has released through another gateway.
 func TestWithoutToken_KeepsLeaseThatFollowsOneWithToken(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, f *fleet) {
+	inVirtualTime(t, func(_ *testing.T, f *fleet) {
 		here, there := f.serve(f.locker(redlock.WithoutToken())).dial(), f.gateway().dial()
 		here.want("LOCK.ACQUIRE job ann 60000", ":1")
 		here.send("LOCK.TOKEN job ann\r\n")

@@ -34,8 +34,11 @@ func TestEviction_IsLoggedOnceIfUserMayKnow(t *testing.T) {
 		evictions bool
 		want      int
 	}{
-		{redlock.GuardDefault, "+info", true, 1}, {redlock.GuardDefault, "+info", false, 0},
-		{redlock.GuardOff, "+info", true, 1}, {redlock.GuardOff, "+info", false, 0}, {redlock.GuardOff, "-info", true, 0},
+		{redlock.GuardDefault, "+info", true, 1},
+		{redlock.GuardDefault, "+info", false, 0},
+		{redlock.GuardOff, "+info", true, 1},
+		{redlock.GuardOff, "+info", false, 0},
+		{redlock.GuardOff, "-info", true, 0},
 	} {
 		t.Run(fmt.Sprint(tc), func(t *testing.T) {
 			log, addr := noticetest.Capture(t), quorumtest.LockNodes(t, 1)[0].Addr()

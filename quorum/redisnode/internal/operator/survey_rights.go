@@ -3,6 +3,7 @@ package operator
 import (
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"regexp"
 	"slices"
@@ -11,6 +12,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/internal/survey"
+	"github.com/quorumlock/quorumlock/quorum"
 )
 
 // This file finds out which commands a server would refuse, without changing anything. A replica rejects every write, so a trial
@@ -60,12 +62,17 @@ func (s *Server) metaProbes() []probe {
 func (s *Server) checkTokenRights(ctx context.Context) error {
 	client, closeClient := s.cancelableClient(ctx)
 	defer closeClient()
-	refuses := func(err error) bool { return s.Code(err) == "NOPERM" || isUnknownCommand(err) }
-	if !slices.ContainsFunc(send(ctx, client, s.metaProbes()), refuses) {
-		return nil
+	for _, err := range send(ctx, client, s.metaProbes()) {
+		if s.Code(err) != "NOPERM" && !isUnknownCommand(err) {
+			continue
+		}
+		err = s.Failure(err, "+hmget +hset ~"+s.MetaKey+" and the token counters of its locks, or do without tokens (WithoutToken)")
+		if failure, is := errors.AsType[*quorum.NodeError](err); is {
+			failure.Err = fmt.Errorf("the Redis user cannot get fencing tokens (%s)", failure.Advice)
+		}
+		return err
 	}
-	return s.Failure(refusal("NOPERM the Redis user cannot get fencing tokens"),
-		"+hmget +hset ~"+s.MetaKey+" and the token counters of its locks, or do without tokens (WithoutToken)")
+	return nil
 }
 
 // send returns the error of each probe.
