@@ -197,10 +197,10 @@ func (l *Locker) explainQuarantine(reported string, left time.Duration) {
 
 const othersAreQuorum = "the other nodes are a quorum, so locking continues"
 
-// countGranting returns how many nodes are known to grant locks.
+// countGranting returns how many nodes grant locks. The engine has asked all nodes before it reports a quarantine.
 func countGranting(nodes []quorum.NodeState) (n int) {
 	for _, node := range nodes {
-		if node.Condition == quorum.NodeGranting && node.Clock.Known && node.Err == nil { // the clock is known after the first reply
+		if node.Condition == quorum.NodeGranting && node.Err == nil {
 			n++
 		}
 	}

@@ -69,3 +69,16 @@ func TestQuarantine_LogSaysWhetherOtherNodesAreQuorum(t *testing.T) {
 		}
 	})
 }
+
+func TestQuarantine_LogDoesNotCountSilentNodesAsQuorum(t *testing.T) {
+	inBubble(t, func(t *testing.T, f *fleet) {
+		log := noticetest.Capture(t)
+		f.each(2, (*memnode.Node).Cut)
+		f.nodes[4].Wipe()
+		_ = f.locker().TryDo(t.Context(), "job", noWork)
+		sleep(5 * time.Second)
+		if text := log.String(); !strings.Contains(text, "in quarantine") || strings.Contains(text, "are a quorum") {
+			t.Errorf("want a warning about the quarantine, which promises no quorum:\n%s", text)
+		}
+	})
+}

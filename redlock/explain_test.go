@@ -65,8 +65,7 @@ func TestProveAcquire_LogsWhyItWaitsForNodes(t *testing.T) {
 			},
 		},
 		"one node has restarted": {
-			fleet: healthy(3), lines: 1, want: []string{"may have lost locks; wait, because the quarantine ends by itself", "nodes=mem-2\n"},
-
+			fleet: healthy(3), lines: 1, want: []string{"; the other nodes are a quorum, so locking continues: wait", "nodes=mem-2\n"},
 			spoil: func(f *fleet) {
 				f.nodes[1].Kill(false)
 				f.nodes[1].Restart()
