@@ -267,6 +267,9 @@ func (g *Gateway) Ready(ctx context.Context) error {
 	if g.waitCtx.Err() != nil {
 		return errShuttingDown
 	}
+	if err := configError(layer.CheckContext(ctx)); err != nil {
+		return err
+	}
 	if err := g.locker.Ready(survey.WithTokenCheck(ctx, true)); err != nil {
 		if quarantine, is := errors.AsType[*redlock.QuarantineError](err); is {
 			return shortError{quarantineReply(quarantine), err}
