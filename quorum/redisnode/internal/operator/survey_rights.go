@@ -3,6 +3,7 @@ package operator
 import (
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"regexp"
 	"slices"
@@ -11,6 +12,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/internal/survey"
+	"github.com/quorumlock/quorumlock/quorum"
 )
 
 // This file finds out which commands a server would refuse, without changing anything. A replica rejects every write, so a trial
@@ -27,7 +29,7 @@ type rightsCheck struct {
 func (v *surveyor) lockChecks() []rightsCheck {
 	lock, meta := v.LockPrefix+v.Key, v.MetaKey
 	token := ownPrefix + v.LockPrefix + "token:" + lock
-	checks := []rightsCheck{
+	checks := append([]rightsCheck{
 		{lock, []any{"eval", "return 1", 1, lock}},
 		{lock, []any{"evalsha", strings.Repeat("0", 40), 1, lock}},
 		{"", []any{"time"}},
@@ -37,9 +39,7 @@ func (v *surveyor) lockChecks() []rightsCheck {
 		{lock, []any{"pexpire", lock, "never"}},
 		{"", []any{"del", lock + ":" + rand.Text()}}, // the lock itself may be in use
 		{token, []any{"set", token, "", "px", 0}},
-		{meta, []any{"hmget", meta, ""}},
-		{meta, []any{"hset", meta, "a", "b", "without a value"}},
-	}
+	}, v.metaChecks()...)
 	if v.Guarded {
 		checks = append(checks, rightsCheck{meta, []any{"hdel", meta, ""}}, rightsCheck{"", []any{"info", "cluster"}})
 	}
@@ -50,6 +50,29 @@ func (v *surveyor) lockChecks() []rightsCheck {
 		checks = append(checks, rightsCheck{"", []any{"cluster", "slots"}})
 	}
 	return checks
+}
+
+// metaChecks returns a check for each command that fencing tokens need on the hash with the node's state.
+func (s *Server) metaChecks() []rightsCheck {
+	return []rightsCheck{{s.MetaKey, []any{"hmget", s.MetaKey, ""}}, {s.MetaKey, []any{"hset", s.MetaKey, "a", "b", "without a value"}}}
+}
+
+// checkTokenRights returns an error if the server refuses what the fencing tokens of all locks need. It cannot check the counters,
+// whose keys depend on the locks' names. The error does not quote the reply: a denied key would pass for one of a single lock.
+func (s *Server) checkTokenRights(ctx context.Context) error {
+	client, closeClient := s.cancelableClient(ctx)
+	defer closeClient()
+	for _, err := range send(ctx, client, s.metaChecks()) {
+		if s.Code(err) != "NOPERM" && !isUnknownCommand(err) {
+			continue
+		}
+		err = s.Failure(err, "+hmget +hset ~"+s.MetaKey+" and the token counters of its locks, or do without tokens (WithoutToken)")
+		if failure, is := errors.AsType[*quorum.NodeError](err); is {
+			failure.Err = fmt.Errorf("the Redis user cannot get fencing tokens (%s)", failure.Advice)
+		}
+		return err
+	}
+	return nil
 }
 
 // send returns the error of each check.

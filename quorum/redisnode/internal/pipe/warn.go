@@ -13,11 +13,11 @@ import (
 // Listeners are the functions that receive the pipe's reports, each in a goroutine that Close waits for. Any may be nil. The
 // methods OnWarning, OnNewInstallation and OnRaisedMaxTTL of redisnode.Node describe the reports.
 type Listeners struct {
-	// Warning, HiddenReplicas and NoCredentials are each called at most once. They are separate, so that one warning does not
-	// suppress another.
-	Warning, HiddenReplicas, NoCredentials func(warning string)
-	NewInstallation                        func(from, to string)
-	RaisedMaxTTL                           func(from time.Duration)
+	// The listeners for warnings are each called at most once. They are separate, so that one warning does not suppress another.
+	Warning, HiddenReplicas, NoCredentials, Evicted, EmptyHost func(warning string)
+
+	NewInstallation func(from, to string)
+	RaisedMaxTTL    func(from time.Duration)
 }
 
 // SetListeners lets set change the listeners.
@@ -59,6 +59,16 @@ func (p *Pipe) checkInstallation(from, to *lookup.Candidate) {
 	}
 }
 
+// checkHost warns of a URL without a host. It does not wait for a connection, which usually fails then. The caller holds mu.
+func (p *Pipe) checkHost() {
+	if warn := p.listeners.EmptyHost; warn != nil && p.HasEmptyHost {
+		p.listeners.EmptyHost = nil
+		p.spawn(func() {
+			warn("the URL has no host, which means localhost: check whether a variable is not set, or write localhost")
+		})
+	}
+}
+
 // checkDeployment issues the node's warning, if there is a reason. s is the server's guard state, or nil without the restart
 // guard. The caller holds mu.
 func (p *Pipe) checkDeployment(s *quorum.GuardState) {
@@ -84,7 +94,7 @@ func (p *Pipe) deploymentWarning(s *quorum.GuardState) string {
 			return fmt.Sprintf("this client has a MaxTTL of %v, but another client of the replicated group has used %v: give all "+
 				"clients the same MaxTTL, or the quarantine after a failover can be too short", p.guard.MaxTTL, s.MaxTTL)
 		}
-	case p.BehindSentinelClient:
+	case p.BehindSentinelClient && p.unreplicated == nil:
 		return "a Sentinel client is used as a single server, " + risk + ": pass the client to redlock.NewWithClients with " +
 			"its number of replicas, or use a redis+sentinel:// URL; read docs/topologies.md first"
 	case s != nil && s.Replicas > 0:
