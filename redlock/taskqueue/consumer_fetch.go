@@ -1,6 +1,7 @@
 package taskqueue
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,8 +9,6 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/clock"
-	"github.com/quorumlock/quorumlock/redlock/internal/callbacks"
-	"github.com/quorumlock/quorumlock/redlock/internal/layer"
 	"github.com/quorumlock/quorumlock/redlock/internal/redisscript"
 	"github.com/quorumlock/quorumlock/redlock/taskqueue/internal/script"
 )
@@ -38,9 +37,14 @@ type fetcher struct {
 	needsRecovery bool
 	// ownRecovered is true once the pending entries of an earlier process with the same consumer name have been taken over.
 	ownRecovered bool
-	paused       bool
-	duplicates   duplicateConsumerWatch
-	serverClock  clockWatch
+	leftovers    leftovers
+	// backlogged is true if the last fetch suggests that more entries are waiting.
+	backlogged bool
+	// groupSeen is when the consumer's group was last known to exist, or zero if it never was.
+	groupSeen   time.Time
+	paused      bool
+	duplicates  duplicateConsumerWatch
+	serverClock clockWatch
 	// ttlsChecked is false if the next queueState must check for keys whose TTL is too long because the server's clock was
 	// set back.
 	ttlsChecked bool
@@ -79,42 +83,37 @@ func (f *fetcher) step(ctx context.Context) {
 	if room > 1 { // halve the batch for each failure: a reply may have been too large to arrive in time
 		room = max(1, room>>min(f.failures, 16))
 	}
+	if f.hooks.Len() > maxQueuedHooks {
+		room = 0
+	}
 	now := time.Now()
 	switch {
 	case f.jobs.stalled(now):
 		f.drainReady()
-	case room == 0, f.hooks.Len() > maxQueuedHooks:
-		f.waitForRoom(ctx)
-	case !now.Before(f.nextCheck):
+	case !now.Before(f.nextCheck), room > 0 && f.canContinueSearch():
 		f.nextCheck = now.Add(f.checkQueue(ctx, room))
 		f.checkDuplicateConsumer(now)
+	case room == 0:
+		f.waitForRoom(ctx, f.checkGroup(ctx, now))
 	case f.paused:
 		_ = clock.Sleep(ctx, f.nextCheck.Sub(now))
 	case f.needsRecovery:
-		f.needsRecovery = !f.reclaimPending(ctx, room, f.member.consumer)
-		if !f.needsRecovery && !f.ownRecovered {
-			f.ownRecovered, f.nextCheck = true, now
-			f.join()
-		}
+		f.recoverOwn(ctx, room)
+	case f.leftovers.suspects || f.leftovers.ownSuspects:
+		f.fetchBesideSuspects(ctx, room, now)
 	default:
 		// The consumer counts a task's visibility timeout from the start of the read, so the read must block for much less
 		// than that timeout.
-		block := min(maxReadBlock, f.cfg.visibility/4, f.nextCheck.Sub(now))
-		if f.cfg.limit > 0 {
-			f.take(ctx, room, block)
-		} else {
-			f.read(ctx, room, block, clock.Forever)
-		}
+		f.fetch(ctx, room, min(maxReadBlock, f.cfg.visibility/4, f.nextCheck.Sub(now)))
 	}
 }
 
-// join adds this consumer to its group, so that an idle consumer is visible. Before Redis 7.2, the server adds a consumer
-// only when it delivers a task. Errors are ignored: the first delivery adds the consumer, and if the error persists, the
-// next command reports it.
-func (f *fetcher) join() {
-	m := f.member
-	if makeGroup(f.base, f.client, m) == nil {
-		f.client.XGroupCreateConsumer(f.base, m.stream, m.group, m.consumer)
+// fetch fetches up to room new entries, and waits up to block for the first.
+func (f *fetcher) fetch(ctx context.Context, room int, block time.Duration) {
+	if f.cfg.limit > 0 {
+		f.take(ctx, room, block)
+	} else {
+		f.read(ctx, room, block, clock.Forever)
 	}
 }
 
@@ -135,21 +134,28 @@ func (f *fetcher) checkQueue(ctx context.Context, room int) time.Duration {
 		default:
 		}
 	}
+	f.leftovers.entries, f.leftovers.suspects = false, false
+	wait := jitter(f.cfg.reclaim, 0)
 	switch {
 	case f.paused || !f.ownRecovered:
 		// Do not reclaim while the queue is paused, or before this consumer has recovered its own entries. Until that
 		// recovery is complete, entries from a lost reply could be recovered only by counting an extra delivery.
 	case now.nextSearch > 0:
-		return now.nextSearch + jitter(f.cfg.reclaim, random) - jitter(f.cfg.reclaim, 0)
+		wait = now.nextSearch
 	case f.clock.Now().Before(f.reclaimAfter):
+	case room == 0:
+		f.leftovers.entries = true
 	default:
-		f.reclaimPending(ctx, room, "")
-		if !f.trimmed || random < f.cfg.reclaim.Seconds()/DefaultHousekeeping.Seconds() {
+		wait = cmp.Or(f.search(ctx, room), wait)
+		if !f.leftovers.entries && (!f.trimmed || random < f.cfg.reclaim.Seconds()/DefaultHousekeeping.Seconds()) {
 			f.trimmed = true
 			f.trim()
 		}
 	}
-	return jitter(f.cfg.reclaim, random)
+	if f.backlogged { // if this consumer came late to a search, it would start new tasks before those of a dead consumer
+		return wait
+	}
+	return wait + jitter(f.cfg.reclaim, random) - jitter(f.cfg.reclaim, 0)
 }
 
 // trim deletes entries that all groups have finished, and removes dead consumers from their groups. A consumer trims after
@@ -194,7 +200,7 @@ func (f *fetcher) queueState() (queueState, error) {
 	if !ok || len(n) != 4 {
 		return queueState{}, replyError("state", raw)
 	}
-	f.ttlsChecked = true
+	f.ttlsChecked, f.unreachable = true, false
 	step := f.serverClock.step(time.UnixMilli(n[3]), sent, f.clock.Now())
 	if step > f.cfg.visibility/4 {
 		f.reclaimAfter = f.clock.Now().Add(f.cfg.visibility)
@@ -211,9 +217,9 @@ func (e *engine) searchKey() string {
 	return fmt.Sprint(e.names.search, e.cfg.group, ":", e.cfg.visibility, ":", e.cfg.reclaim)
 }
 
-// waitForRoom waits until a job finishes, ctx is canceled, or it is time to check for stalled jobs.
-func (f *fetcher) waitForRoom(ctx context.Context) {
-	timer := time.NewTimer(stallAfter)
+// waitForRoom waits until a job finishes, ctx is canceled, or the next check of the queue is due, but no longer than most.
+func (f *fetcher) waitForRoom(ctx context.Context, most time.Duration) {
+	timer := time.NewTimer(min(most, time.Until(f.nextCheck)))
 	defer timer.Stop()
 	select {
 	case <-f.jobs.changed:
@@ -243,7 +249,7 @@ func (f *fetcher) read(ctx context.Context, room int, block time.Duration, permi
 		f.handleError(ctx, "read", err)
 		return
 	}
-	f.failures, f.errorsSinceRead = 0, 0
+	f.failures, f.errorsSinceRead, f.backlogged, f.groupSeen = 0, 0, len(messages) == room, time.Now()
 	jobs := make([]*job, 0, len(messages))
 	for _, m := range messages {
 		jobs = append(jobs, newJob(f.member.attempt(m.ID, 1), m.Values))
@@ -257,63 +263,6 @@ func (f *fetcher) read(ctx context.Context, room int, block time.Duration, permi
 	}
 }
 
-// reclaimPending takes over pending entries that no consumer works on: the entries of the consumer named holder, or of all
-// consumers if holder is "". It reports whether it has examined all pending entries.
-func (f *fetcher) reclaimPending(ctx context.Context, room int, holder string) bool {
-	c := reclaimCall{
-		ReclaimArgs: ReclaimArgs{
-			Stream: f.member.stream, Group: f.member.group, Consumer: f.member.consumer, DeadStream: f.names.dead,
-			Visibility: f.cfg.visibility, Count: int64(room), MaxDeliveries: int64(f.cfg.maxDeliveries),
-		},
-		suspectDeliveries: suspectDeliveries, maxSuspects: f.jobs.suspectCapacity(), from: holder, exclude: f.jobs.ids(),
-	}
-	if holder != "" {
-		c.Visibility, c.sameDelivery = 0, f.ownRecovered
-	} else {
-		c.searchKey, c.searchTTL = f.searchKey(), jitter(f.cfg.reclaim, 0)
-	}
-	for {
-		sent := f.clock.Now()
-		reply, err := c.run(f.base, f.client)
-		if err != nil {
-			f.handleError(ctx, "reclaim", err)
-			return false
-		}
-		f.failures = 0
-		f.reportReclaimed(reply)
-		for _, j := range reply.jobs {
-			c.exclude = append(c.exclude, j.attempt.ID)
-		}
-		f.admit(reply.jobs, sent)
-		c.Count -= int64(len(reply.jobs))
-		c.maxSuspects = f.jobs.suspectCapacity()
-		if c.Cursor = reply.Cursor; c.Cursor == "" || c.Count <= 0 || ctx.Err() != nil {
-			return c.Cursor == "" && c.Count > 0
-		}
-	}
-}
-
-// reportReclaimed calls the hooks for the dead letters, deleted entries and reclaimed tasks in a reply of reclaim.lua.
-func (f *fetcher) reportReclaimed(reply reclaimReply) {
-	for i, a := range reply.DeadLettered {
-		task := reply.deadTasks[i]
-		if f.cfg.hooks.Poisoned == nil {
-			f.log.deadLetter(errors.New("the maximum number of deliveries was reached: each consumer crashed or stalled while it had the task"),
-				"task", task, "entry", a.ID)
-		}
-		layer.CallHook(f.cfg.hooks.Poisoned, PoisonedEvent{Task: task, Attempt: a})
-	}
-	for _, id := range reply.Deleted {
-		layer.CallHook(f.cfg.hooks.Deleted, DeletedEvent{Stream: f.member.stream, ID: id})
-	}
-	for _, j := range reply.jobs {
-		layer.CallHook(f.cfg.hooks.Reclaimed, ReclaimedEvent{Task: j.taskID(), Attempt: j.attempt})
-	}
-	if len(reply.jobs) > 0 && f.cfg.hooks.Reclaimed != nil {
-		f.hooks.Flush(min(callbacks.Patience, f.cfg.visibility/10)) // so that a quick hook runs before the handlers
-	}
-}
-
 // admit registers jobs and passes them to the workers. sent is the time just before the command that fetched them, from
 // which their visibility timeout counts.
 func (f *fetcher) admit(jobs []*job, sent clock.Instant) {
@@ -323,7 +272,7 @@ func (f *fetcher) admit(jobs []*job, sent clock.Instant) {
 			f.release(j)
 		case f.jobs.hasOtherSuspect(j):
 			f.jobs.skip(j)
-			f.outcomes <- outcome{job: j, action: released, delay: min(f.cfg.reclaim, DefaultReclaim)}
+			f.outcomes <- outcome{job: j, action: released, delay: min(f.cfg.reclaim, moveInterval)}
 		default:
 			f.ready <- j
 		}
@@ -339,8 +288,14 @@ func (f *fetcher) register(jobs []*job, sent clock.Instant) []*job {
 	return f.jobs.add(jobs)
 }
 
-// handleError reports a failed command and sleeps for the backoff.
+// handleError reports a failed command and sleeps for the backoff. If only the consumer's group was missing, it restores the
+// group instead.
 func (f *fetcher) handleError(ctx context.Context, op string, err error) {
+	if isNoGroup(err) {
+		if err = f.restoreGroup(ctx); err == nil {
+			return
+		}
+	}
 	if isClientClosed(ctx, f.client, err) {
 		f.stop(errClientClosed)
 	}

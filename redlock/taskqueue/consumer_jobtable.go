@@ -34,6 +34,8 @@ type jobTable struct {
 	// suspect is the one job that is allowed to run although it may be crashing its consumers, or nil; see
 	// suspectDeliveries.
 	suspect *job
+	// suspectFinished is when the handler of a suspect last returned.
+	suspectFinished time.Time
 	// changed wakes the fetcher when there may be room for more jobs. The channel buffers one signal.
 	changed chan struct{}
 }
@@ -140,6 +142,9 @@ func (t *jobTable) finish(j *job, took time.Duration) {
 	j.cancel = nil
 	t.averageTime.add(took)
 	t.lastProgress = time.Now()
+	if j == t.suspect {
+		t.suspectFinished = t.lastProgress
+	}
 	t.signal()
 }
 
@@ -204,6 +209,14 @@ func (t *jobTable) suspectCapacity() int64 {
 		return 0
 	}
 	return 1
+}
+
+// suspectSettling reports whether the table's suspect has just finished, and only waits for the server to record its outcome.
+// After stallAfter it returns false, because the server may keep rejecting that outcome.
+func (t *jobTable) suspectSettling(now time.Time) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.suspect != nil && t.suspect.phase == settling && now.Sub(t.suspectFinished) < stallAfter
 }
 
 // hasOtherSuspect reports whether j is a suspect (a task that may be crashing its consumers) and must not run because

@@ -21,13 +21,11 @@ func (f *fetcher) take(ctx context.Context, room int, block time.Duration) {
 		Script: script.Take, Keys: []string{m.stream, f.names.permits + m.group},
 		Args: []any{m.group, m.consumer, f.cfg.limit, room, ceilMilliseconds(block + permitMargin), ceilMilliseconds(maxReadBlock + permitMargin)},
 	})
-	if isNoGroup(err) {
-		err = makeGroup(f.base, f.client, m)
-	} else if err == nil {
+	if err == nil {
 		var jobs []*job
 		var permitted bool
 		if jobs, permitted, err = parseTakeReply(raw, m); err == nil {
-			f.failures = 0
+			f.failures, f.backlogged, f.groupSeen = 0, true, time.Now()
 			switch {
 			case len(jobs) > 0:
 				f.errorsSinceRead = 0
@@ -36,7 +34,7 @@ func (f *fetcher) take(ctx context.Context, room int, block time.Duration) {
 				f.read(ctx, 1, block, sent.Add(block+permitMargin))
 				f.returnPermit() // the reservation is no longer needed: an entry that was read counts towards the limit
 			default:
-				f.waitForRoom(ctx)
+				f.waitForRoom(ctx, stallAfter)
 			}
 		}
 	}

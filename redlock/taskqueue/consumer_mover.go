@@ -12,8 +12,7 @@ import (
 
 const (
 	// moveInterval is how often the mover, the one consumer that moves a queue's delayed tasks, polls for due tasks. The
-	// mover sleeps for sleepPerCommand per command that it has sent, which bounds its command rate however many tasks there
-	// are.
+	// mover sleeps for sleepPerCommand per command of a poll, which bounds its command rate however many tasks there are.
 	moveInterval    = time.Second
 	sleepPerCommand = moveInterval / 2
 	// moverTTL is the TTL of the mover key, and so how long other consumers wait before they replace a dead mover. The mover
@@ -49,12 +48,12 @@ func (e *engine) moveTasks(ctx, base context.Context) error {
 	// consumer then moves the due tasks once without holding the key, and returns.
 	unelected := isServerError(err)
 	p := promoter{fencedClient: fencedClient{client: e.client, names: e.names}}
+	p.repairer.onLost = func() { e.hooks.add(e.log.indexLost) }
 	e.clockSetBack.Store(true) // the clock may have been set back before this consumer became the mover
 	err = nil
 	for confirmed := time.Now(); ctx.Err() == nil; {
-		commands := 0
 		if now := time.Now(); now.Sub(confirmed) >= moverTTL/3 {
-			if confirmed, commands = now, 1; !e.isStillMover(base) {
+			if confirmed = now; !e.isStillMover(base) {
 				return nil
 			}
 		}
@@ -63,7 +62,6 @@ func (e *engine) moveTasks(ctx, base context.Context) error {
 		}
 		if p.needsRedelay {
 			p.redelay(base)
-			commands++
 		}
 		var n int
 		if n, err = p.promote(ctx, base); err != nil {
@@ -78,7 +76,7 @@ func (e *engine) moveTasks(ctx, base context.Context) error {
 		if err == nil && !p.firstDue.IsZero() {
 			wait = min(wait, time.Until(p.firstDue))
 		}
-		_ = clock.Sleep(ctx, max(wait, time.Duration(commands+n)*sleepPerCommand))
+		_ = clock.Sleep(ctx, max(wait, time.Duration(n)*sleepPerCommand))
 	}
 	e.deleteKey(base, e.names.mover) // let another consumer take over at once
 	return err

@@ -23,6 +23,8 @@ type reader struct {
 	member member
 	// private is true if the reader opens its own connection, so that blocking reads do not occupy the client's pool.
 	private bool
+	// createsGroup is true if a read creates a missing group. A Consumer does that itself; see restoreGroup.
+	createsGroup bool
 
 	// sharedUntil is when to try a private connection again, after one has failed to open. opened is when conn was taken
 	// from node. Only the reading goroutine uses these two fields.
@@ -141,8 +143,7 @@ func (r *reader) abortIfMoved(ctx context.Context) (stop func()) {
 	}
 }
 
-// readOn reads new entries over conn, once. It creates the group if it is missing. With block 0 it does not wait;
-// otherwise it waits at least a millisecond.
+// readOn reads new entries over conn, once. With block 0 it does not wait; otherwise it waits at least a millisecond.
 func (r *reader) readOn(ctx context.Context, conn redisConn, count int64, block time.Duration) ([]redis.XMessage, error) {
 	for created := false; ; created = true {
 		messages, err := r.readGroup(ctx, conn, count, block)
@@ -151,7 +152,7 @@ func (r *reader) readOn(ctx context.Context, conn redisConn, count int64, block 
 			return nil, nil
 		case err == nil:
 			return messages, nil
-		case created || !isNoGroup(err):
+		case created || !r.createsGroup || !isNoGroup(err):
 			return nil, commandError("read", r.member.stream, err)
 		}
 		if err := makeGroup(ctx, r.client, r.member); err != nil {

@@ -28,6 +28,8 @@ type errorLog struct {
 	unreadable notice.Notice
 	// dead warns of tasks that became dead letters.
 	dead notice.Notice
+	// lostGroup and lostIndex warn that the server has lost the consumer's group, or the index of ordering keys.
+	lostGroup, lostIndex notice.Notice
 }
 
 // consumerImpacts maps an operation of a Consumer to the consequence of its failure, for the log. "drop" is missing, because
@@ -81,6 +83,18 @@ func (l *errorLog) stuckHandler(j *job, cause error) {
 		slog.Warn(fmt.Sprintf("taskqueue: a handler of queue %s is still running %v after its context was canceled, so it occupies a worker "+
 			"and delays a shutdown: make the handler return when its context is done", l.queue, stuckAfter), attrs...)
 	})
+}
+
+// groupLost logs that a consumer's group no longer exists.
+func (l *errorLog) groupLost(group string) {
+	l.lostGroup.Warn(fmt.Sprintf("taskqueue: a consumer group of queue %s has vanished from Redis, and is created again, but its tasks may be lost: "+
+		"unless it was deleted on purpose, give the server appendonly yes and maxmemory-policy noeviction", l.queue), "group", group)
+}
+
+// indexLost logs that the index of ordering and uniqueness keys has to be rebuilt.
+func (l *errorLog) indexLost() {
+	l.lostIndex.Warn(fmt.Sprintf("taskqueue: the index of queue %s has vanished from Redis, and is rebuilt, but new tasks may have ignored "+
+		"their ordering and uniqueness keys: give the server maxmemory-policy noeviction", l.queue))
 }
 
 // maintainerFailed logs a failed command of a Maintainer.

@@ -2,6 +2,8 @@ package taskqueue
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/base32"
 	"errors"
 	"fmt"
 	"maps"
@@ -37,6 +39,9 @@ type cronTask struct {
 // were missed. If one late run is enough however many ticks were missed, as for most tasks, set [WithCatchUp] to 1. A
 // schedule that is new, has changed, or was absent under the previous leader starts now, without catching up. Dropped ticks are
 // logged, and so is a schedule that the leader lacks. If the server loses its data, the leader restores the last ticks from memory.
+//
+// If the server goes back to older data, as in a failover, a tick can be added again. Its [Task.ID] is then the same, because it
+// depends only on the queue, its prefix, the name and the tick.
 //
 // Each task has two headers: cron, the name, and tick, the time in RFC 3339 format. Ticks follow the server's clock.
 // Default: no schedules.
@@ -271,8 +276,9 @@ func (t *maintainerTerm) catchUp(ctx context.Context, c *activeSchedule) error {
 		if err != nil {
 			return &CodecError{err}
 		}
+		id := []any{fieldTask, tickID(t.names.tasks, c.name, tick)}
 		headers := []any{headerPrefix + "cron", c.name, headerPrefix + "tick", tick.UTC().Format(time.RFC3339Nano)}
-		if _, err := t.runCron(ctx, c, slices.Concat([]any{tick.UnixMilli()}, newFields(payload, 0), c.kind, headers)...); err != nil {
+		if _, err := t.runCron(ctx, c, slices.Concat([]any{tick.UnixMilli()}, newFields(payload, 0), id, c.kind, headers)...); err != nil {
 			return err
 		}
 	}
@@ -281,6 +287,13 @@ func (t *maintainerTerm) catchUp(ctx context.Context, c *activeSchedule) error {
 			"set WithCatchUp(1) if one is enough", c.name, c.queue, len(ticks)))
 	}
 	return nil
+}
+
+// tickID returns the [Task.ID] of a tick. Every leader must compute the same ID, in every version, because a tick is added again if the
+// server forgets it. The stream is part of the hash because an application may use the IDs of several queues as idempotency keys.
+func tickID(stream, schedule string, tick time.Time) string {
+	sum := sha256.Sum256([]byte(pack(stream, schedule)))
+	return fmt.Sprintf("c-%s-%d", base32.StdEncoding.EncodeToString(sum[:])[:12], tick.UnixMilli())
 }
 
 // runCron calls cron.lua for one schedule, and updates c.last and t.clock from the reply. missing is true if the server had no last

@@ -32,6 +32,7 @@ func (m *Maintainer) newTerm(token uint64) *maintainerTerm {
 	m.memory.beginTerm()
 	t := &maintainerTerm{cfg: m.cfg, memory: m.memory, watchdog: newWatchdog(), started: time.Now()}
 	t.promoter = promoter{fencedClient: fencedClient{m.client, m.names, token}, progress: t.watchdog.progress}
+	t.repairer.onLost = (&errorLog{queue: m.queue}).indexLost
 	for _, c := range m.cfg.crons {
 		t.schedules = append(t.schedules, &activeSchedule{cronTask: c})
 	}
@@ -117,7 +118,7 @@ func (t *maintainerTerm) trim(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if n[0] < manyTrimmed {
+	if max(n[0], n[2]) < manyTrimmed {
 		t.nextTrim = now.Add(t.cfg.housekeeping)
 	}
 	return nil

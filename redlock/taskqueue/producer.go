@@ -62,9 +62,10 @@ type publishConfig struct {
 }
 
 // Delay sets how long the task waits before it is delivered, by the server's clock. A [Consumer] moves it when it is due,
-// about a second late at most. Tasks that are due at the same time keep the order of their publication. Default: no delay.
+// about a second late at most. Tasks that are due at the same time keep the order of their publication. A negative d means no
+// delay, so Delay(time.Until(t)) also works once t has passed. Default: no delay.
 func Delay(d time.Duration) PublishOption {
-	return func(p *publishConfig) { p.delay = d }
+	return func(p *publishConfig) { p.delay = max(d, 0) }
 }
 
 // Dedupe gives the task a deduplication key. For the duration ttl, a task with the same key is not added; publishing
@@ -122,6 +123,9 @@ func UniqueUntilStarted(key string) PublishOption {
 // tasks run in parallel. A task that is retried keeps its place, and so does one whose handler returns [Later]: the next
 // task runs when this task is done, a dead letter or cancelled. A delayed task takes its place when it is due, and a dead
 // letter that is requeued goes to the end.
+//
+// When a task ends, its successor joins the end of the queue. So under a backlog, a key runs only one task in the time that the
+// consumers need for the whole backlog. Give ordered work a queue of its own if other tasks can pile up.
 //
 // Each consumer group gets its own copy of the task, and reads and skips the copies of the other groups. So the cost of a
 // task grows with the square of the number of groups: use keys with at most about five groups.

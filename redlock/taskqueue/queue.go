@@ -96,7 +96,7 @@ func (q *Queue) Consume(ctx context.Context, c ConsumeArgs) ([]Entry, error) {
 	if err := c.validate(ctx); err != nil {
 		return nil, err
 	}
-	r := &reader{client: q.client, member: member{c.Stream, c.Group, c.Consumer}.clone()}
+	r := &reader{client: q.client, member: member{c.Stream, c.Group, c.Consumer}.clone(), createsGroup: true}
 	messages, err := r.readOn(ctx, q.client, c.Count, 0)
 	if c.Block > 0 && err == nil && len(messages) == 0 {
 		messages, err = r.wait(ctx, c.Count, c.Block)

@@ -26,8 +26,8 @@ const (
 	// fieldUniqueUntil is "started" if the uniqueness key is from UniqueUntilStarted. Otherwise it is missing.
 	fieldUniqueUntil = "unique_until"
 	// fieldPublished is when the task was published, in Unix microseconds by the server's clock. It is set for tasks that
-	// were delayed or have an ordering key. The ID of such a task might not be an entry ID, from which the time could
-	// otherwise be read.
+	// were delayed, have an ordering key or come from a schedule. The ID of such a task might not be an entry ID, from which
+	// the time could otherwise be read.
 	fieldPublished = "published_us"
 	// fieldReady is when the task first became due or was requeued, in Unix milliseconds. It is missing if the task was due
 	// at once.

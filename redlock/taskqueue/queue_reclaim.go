@@ -137,19 +137,25 @@ type reclaimReply struct {
 	jobs []*job
 	// deadTasks has the Task.ID for each element of DeadLettered.
 	deadTasks []string
+	// suspectsLeft is true if entries were not taken because of reclaimCall.maxSuspects.
+	suspectsLeft bool
+	// nextSearch is the time until the next search is due, or 0 if the reply does not say.
+	nextSearch time.Duration
 }
 
 func parseReclaimReply(raw any, m member) (reclaimReply, error) {
 	var reply reclaimReply
 	list, _ := raw.([]any)
-	if len(list) != 4 {
+	if len(list) != 6 {
 		return reply, replyError("reclaim", raw)
 	}
 	cursor, isText := list[0].(string)
 	taken, areTaken := listOf[[]any](list[1])
 	dead, areDead := listOf[[]any](list[2])
 	deleted, areDeleted := listOf[string](list[3])
+	wait, _ := list[5].(int64)
 	reply.Cursor, reply.Deleted = cursor, deleted
+	reply.suspectsLeft, reply.nextSearch = list[4] == any(int64(1)), time.Duration(wait)*time.Millisecond
 	ok := isText && areTaken && areDead && areDeleted
 	jobs, areJobs := parseJobs(taken, m)
 	reply.jobs, ok = jobs, ok && areJobs

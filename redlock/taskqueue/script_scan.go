@@ -6,19 +6,29 @@ import "github.com/quorumlock/quorumlock/redlock/internal/redisscript"
 // firstEntry. step runs the script once with the given cursors. Each reply holds the next cursors, followed by want values
 // that scan passes to found.
 func scan(s redisscript.Script, firstEntry string, want int, step func(cursors []any) (any, error), found func(values []any)) error {
-	for cursors := []any{firstEntry, "-inf", "0"}; len(cursors) > 0; {
+	for cursors := firstCursors(firstEntry); len(cursors) > 0; {
 		raw, err := step(cursors)
 		if err != nil {
 			return err
 		}
-		reply, ok := raw.([]any)
-		if ok = ok && len(reply) == 1+want; ok {
-			cursors, ok = reply[0].([]any)
+		var values []any
+		if cursors, values, err = parseScanReply(s, raw, want); err != nil {
+			return err
 		}
-		if !ok {
-			return replyError(s.Name, raw)
-		}
-		found(reply[1:])
+		found(values)
 	}
 	return nil
+}
+
+// firstCursors returns the cursors for the first step of a search.
+func firstCursors(firstEntry string) []any { return []any{firstEntry, "-inf", "0"} }
+
+// parseScanReply splits the reply to one step into the next cursors, which are empty at the end, and want values.
+func parseScanReply(s redisscript.Script, raw any, want int) (cursors, values []any, err error) {
+	if reply, _ := raw.([]any); len(reply) == 1+want {
+		if cursors, ok := reply[0].([]any); ok {
+			return cursors, reply[1:], nil
+		}
+	}
+	return nil, nil, replyError(s.Name, raw)
 }

@@ -70,9 +70,9 @@ func TestValidation_ReportsAllInvalidArgumentsInOneError(t *testing.T) {
 			return err
 		}, []string{"is not for tasks of type string"}},
 		"a task": {func() error {
-			_, err := p.Publish(ctx, "p", taskqueue.Delay(-1), taskqueue.Dedupe("", 0), taskqueue.MaxRetries(-2), taskqueue.Header("", "v"))
+			_, err := p.Publish(ctx, "p", taskqueue.Delay(taskqueue.MaxTime+1), taskqueue.Dedupe("", 0), taskqueue.MaxRetries(-2), taskqueue.Header("", "v"))
 			return err
-		}, []string{"delay -1ns", "the deduplication key is empty", "deduplication TTL 0s", "maximum number of retries -2", "the header is empty"}},
+		}, []string{"delay 87600h0m0.000000001s is over", "the deduplication key is empty", "deduplication TTL 0s", "maximum number of retries -2", "the header is empty"}},
 		"many tasks": {func() error {
 			_, err := p.PublishMany(ctx, make([]string, 1001), taskqueue.Delay(1))
 			return err

@@ -72,16 +72,15 @@ local function cancel_unmoved()
     return false
   end
   local score = #time == 16 and waiting_score(time) or time
-  local fields, member = find_delayed(score, 'task', task, published_at(task), true)
   if all <= 1 or #time ~= 16 then
+    local fields, member = find_delayed(score, 'task', task, published_at(task))
     return fields and visit(fields, '@' .. score, member)
   end
   -- Each group has its own copy of a waiting task. In a shared FIFO, the copies have the following positions; see shared.lua.
   for offset = 0, all do
     score = waiting_score(time + offset)
-    find_delayed(score, 'task', task, nil, true) -- fills by_score
-    for _, copy in ipairs(by_score[score]) do
-      fields = string.find(copy, task, 1, true) and unpacked(copy)
+    for _, copy in ipairs(waiting_at(score)) do
+      local fields = fields_if(copy, 'task', task)
       if fields and visit(fields, '@' .. score, copy) then
         return true
       end
@@ -91,6 +90,7 @@ local function cancel_unmoved()
 end
 
 local cursors = {ARGV[2], ARGV[3], ARGV[4]}
-local complete = cancel_unmoved() or scan(stream, delayed, cursors, task, visit)
+local is_first_step = sub(ARGV[2], 1, 1) ~= '(' and ARGV[3] == '-inf' and ARGV[4] == '0'
+local complete = is_first_step and cancel_unmoved() or scan(stream, cursors, task, visit)
 commit()
 return {complete and {} or cursors, result, done}

@@ -27,9 +27,9 @@ if not tick or tick <= last or tick > now then
   return {missing, last, now}
 end
 redis.call('HSET', KEYS[2], ARGV[2], string.format('%.0f', last)) -- changes nothing; fails early if the server rejects HSET
-local fields = {}
+local fields = {'published_us', string.format('%016.0f', microseconds())} -- the task's id does not tell when it was published
 for i = 4, #ARGV do
-  fields[i - 3] = ARGV[i]
+  fields[i - 1] = ARGV[i]
 end
 redis.call('XADD', KEYS[3], '*', unpack(fields)) -- before HSET: if XADD fails, the tick can still be added later
 redis.call('HSET', KEYS[2], ARGV[2], ARGV[3])

@@ -12,21 +12,28 @@
 --          5  canceled. The task keeps its ordering key and counts towards the limit for another visibility timeout
 --
 -- Retry-safe: a repeated call extends the entries again.
-local codes, claim = check_attempts(KEYS[1], ARGV[1], ARGV[2], 2)
+local stream, group, consumer = KEYS[1], ARGV[1], ARGV[2]
+local codes = check_attempts(stream, group, consumer, 2)
+
+-- claims maps each delivery count to the arguments of one XCLAIM. The count is passed because miniredis would raise it otherwise,
+-- which would end the attempt.
+local claims = {}
 for i, code in ipairs(codes) do
+  local id, deliveries = ARGV[2 * i + 1], ARGV[2 * i + 2]
   if code == 5 then
-    set_marker(KEYS[1], ARGV[1], ARGV[2 * i + 1], ARGV[2], {})
+    set_marker(stream, group, id, consumer, {})
+  elseif code == 1 then
+    claims[deliveries] = claims[deliveries] or {'RETRYCOUNT', deliveries, 'JUSTID'}
+    table.insert(claims[deliveries], #claims[deliveries] - 2, id)
   end
 end
-if #claim > 0 then
-  local requested = #claim
-  claim[#claim + 1] = 'JUSTID'
-  if #redis.call('XCLAIM', KEYS[1], ARGV[1], ARGV[2], 0, unpack(claim)) < requested then
-    for i, code in ipairs(codes) do
-      if code == 1 and check_attempt(KEYS[1], ARGV[1], ARGV[2], ARGV[2 * i + 1], ARGV[2 * i + 2]) == 0 then
-        codes[i] = 4
-      end
-    end
+local some_deleted = false
+for _, claim in pairs(claims) do
+  some_deleted = #redis.call('XCLAIM', stream, group, consumer, 0, unpack(claim)) < #claim - 3 or some_deleted
+end
+for i, code in ipairs(some_deleted and codes or {}) do
+  if code == 1 and check_attempt(stream, group, consumer, ARGV[2 * i + 1], ARGV[2 * i + 2]) == 0 then
+    codes[i] = 4
   end
 end
 return codes

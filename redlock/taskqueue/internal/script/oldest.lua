@@ -30,6 +30,7 @@ local function each(count, read)
   local bytes = 0
   for i = 0, count - 1 do
     local more = read(i)
+    charge(more or 0)
     if not more or bytes + more >= MAX_COPY_BYTES / 16 then
       return
     end
@@ -53,7 +54,11 @@ local function consider_stream()
   if #all == 0 then
     consider_entries('-', sample)
   end
-  for _, group in ipairs(all) do
+  table.sort(all, function(a, b) return less(last_delivered(a[8]), last_delivered(b[8])) end)
+  for _, group in ipairs(all) do -- the slowest group first, because large tasks end the loop early
+    if copied_bytes >= 2 * MAX_COPY_BYTES then
+      break
+    end
     local count = math.ceil(sample / #all)
     consider_entries('(' .. last_delivered(group[8]), count)
     local pending = redis.call('XPENDING', key, group[2], '-', '+', count)

@@ -16,8 +16,8 @@
 -- every call add that task again.
 redis.call('ZREM', KEYS[2], 'nothing')
 local now = milliseconds()
-local moved, bytes = 0, 0
-while moved < tonumber(ARGV[2]) and bytes < MAX_COPY_BYTES do
+local moved = 0
+while moved < tonumber(ARGV[2]) and copied_bytes < MAX_COPY_BYTES do
   local member, score = unpack(redis.call('ZRANGEBYSCORE', KEYS[2], 0, now, 'WITHSCORES', 'LIMIT', 0, 1))
   if not member then
     break
@@ -31,7 +31,8 @@ while moved < tonumber(ARGV[2]) and bytes < MAX_COPY_BYTES do
     redis.call('XADD', KEYS[4], '*', 'payload', member, 'reason', 'decode', 'origin_stream', KEYS[2])
   end
   redis.call('ZREM', KEYS[2], member)
-  moved, bytes = moved + 1, bytes + #member
+  moved = moved + 1
+  charge(#member)
 end
 local head = redis.call('ZRANGEBYSCORE', KEYS[2], 0, '+inf', 'WITHSCORES', 'LIMIT', 0, 1)
 local wait = -1

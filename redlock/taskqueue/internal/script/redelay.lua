@@ -14,7 +14,7 @@
 -- try. A leftover field is recognized by a due time that is earlier than the task's score.
 --
 -- Retry-safe.
-local now, n, bytes = milliseconds(), tonumber(ARGV[2]), 0
+local now, n = milliseconds(), tonumber(ARGV[2])
 for _ = 1, 1000 do
   local task = redis.call('ZRANGE', KEYS[2], -n - 1, -n - 1, 'WITHSCORES')
   if not task[1] or tonumber(task[2]) <= now then
@@ -31,8 +31,8 @@ for _ = 1, 1000 do
   else
     n = n + 1
   end
-  bytes = bytes + #task[1]
-  if bytes >= MAX_COPY_BYTES then
+  charge(#task[1])
+  if copied_bytes >= MAX_COPY_BYTES then
     break
   end
 end

@@ -4,25 +4,34 @@
 -- KEYS[1]  stream                        ARGV[1...3]  search cursors; see scan.lua
 -- KEYS[2], KEYS[3]  see index.lua        ARGV[4...]  stale holds
 --
--- Returns {cursors, task}  cursors is empty when the search is complete. task is the id of a task that this step found and
---                          that keeps its key until it ends, or ''
+-- Returns {cursors, task, holds}  cursors is empty when the search is complete. task is the id of a task that this step found
+--                                 and that keeps its key, or ''. holds are those for the next step: a hold is dropped if
+--                                 its delayed task is at the recorded location after all; see held_task
 --
 -- Retry-safe.
 prepare_index(KEYS[1], {'unique_key', ''})
-local sought, found = {}, ''
+local sought, is_stale, found = {}, {}, ''
 for i = 4, #ARGV do
-  sought[parse_hold(ARGV[i])] = true
+  sought[parse_hold(ARGV[i])], is_stale[ARGV[i]] = true, true
 end
 local cursors = {ARGV[1], ARGV[2], ARGV[3]}
-local complete = scan(tasks, delayed, cursors, pack({'unique_key'}), function(fields, location, member)
+local complete = scan(tasks, cursors, pack({'unique_key'}), function(fields, location, member)
   local task = field(fields, 'task') or location
   if sought[task] and (member or is_wanted(fields, location)) then
-    hold_unique(fields, location)
-    found = frees_at_start(fields) and found or task
+    local hold = hold_unique(fields, location)
+    if member and hold and is_stale[hold] then
+      is_stale[hold], found = nil, task
+    elseif not frees_at_start(fields) then
+      found = task
+    end
   end
 end)
-for i = 4, complete and #ARGV or 0 do
-  removals[ARGV[i]] = not held_task(ARGV[i]) or nil
+local holds = {}
+for hold in pairs(is_stale) do
+  holds[#holds + 1] = hold
+  if complete and not held_task(hold) then
+    removals[hold] = true
+  end
 end
 flush()
-return {complete and {} or cursors, found}
+return {complete and {} or cursors, found, holds}

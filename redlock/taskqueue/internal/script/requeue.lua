@@ -18,7 +18,7 @@ end
 -- This XDEL changes nothing, but fails early if the user lacks the permission. Failing after a task was added would make
 -- every call add that task again.
 redis.call('XDEL', KEYS[3], '0-0')
-local n, bytes = 0, 0
+local n = 0
 for i = 2, #ARGV do
   local fields = read_entry(KEYS[3], ARGV[i])
   if fields then
@@ -38,8 +38,9 @@ for i = 2, #ARGV do
     enter(KEYS[2], with_fields(without_missing_group(KEYS[2], kept), {'retry_count', '0', 'ready_ms', string.format('%.0f', milliseconds())}))
     flush()
     redis.call('XDEL', KEYS[3], ARGV[i])
-    n, bytes = n + 1, bytes + size(kept)
-    if bytes >= MAX_COPY_BYTES then
+    n = n + 1
+    charge(size(fields))
+    if copied_bytes >= MAX_COPY_BYTES then
       return {n, #ARGV - i}
     end
   end

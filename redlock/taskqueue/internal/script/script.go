@@ -7,6 +7,10 @@
 // Redis does not roll back a script that fails. So before its first real write, a script runs commands that change nothing,
 // to fail early if the Redis user lacks a permission.
 //
+// A script blocks the server, so its work must not grow with the queue. It reads tasks one at a time, because the next may be
+// large, counts them with the function charge in lib/entry.lua, and returns a cursor when it has done enough. What remains
+// grows only with the call's arguments, with the number of groups and consumers, or with the logarithm of the number of tasks.
+//
 // # Terms
 //
 //	entry          an entry of the queue's stream. A task gets a new entry each time it is retried or released
@@ -39,7 +43,7 @@ var (
 	// reading has the libraries that read and decode tasks.
 	reading = []string{"entry", "pack", "ids"}
 	// adding has the libraries that add tasks and record them in the index.
-	adding = with(reading, "index", "unique", "store", "shared", "order")
+	adding = with(reading, "index", "lookup", "unique", "store", "shared", "order")
 	// moving has the libraries that end or move tasks.
 	moving = with(adding, "advance")
 )
@@ -52,7 +56,7 @@ var (
 
 // Scripts that fetch tasks for a consumer, or act on one of its attempts.
 var (
-	Take    = load("take", "pack")
+	Take    = load("take", "entry", "pack")
 	Reclaim = load("reclaim", with(moving, "canceled")...)
 	State   = load("state", "pack")
 	Extend  = load("extend", with(reading, "attempt", "canceled")...)
@@ -75,6 +79,7 @@ var (
 	Sweep    = load("sweep", moving...)
 	Stale    = load("stale", adding...)
 	Relocate = load("relocate", with(adding, "scan")...)
+	Reindex  = load("reindex", with(moving, "scan")...)
 )
 
 // Scripts that maintain a queue. They reject a caller whose fencing token is outdated; see lib/fence.lua.

@@ -24,7 +24,7 @@ local function checked_ttl(key, longest)
     redis.call('DEL', key)
     return 0
   end
-  return math.max(ttl, 0)
+  return math.max(ttl + 1, 0) -- a key still exists in the millisecond in which its TTL is 0
 end
 local has_mover, search_ttl = math.floor(exist / 2) % 2, 0
 if has_mover == 1 and ARGV[3] == '1' then

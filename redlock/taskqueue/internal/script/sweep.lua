@@ -2,17 +2,18 @@
 -- ended it. That happens after a plain XACK or XDEL, after a group was destroyed, or with workers of an earlier version. See
 -- order.lua.
 --
--- KEYS[1]  stream                        ARGV[1]  cursor: '', or the reply of the previous call
--- KEYS[2], KEYS[3]  see index.lua
+-- KEYS[1]  stream                        ARGV[1]  cursor: '', or next from the previous call
+-- KEYS[2], KEYS[3]  see index.lua        ARGV[2]  1 if tasks wait for their ordering key, otherwise 0
 --
--- Returns the cursor for the next call, '' at the end
+-- Returns {next, lost}  next is the cursor for the next call, '' at the end. lost is 1 if the index must be rebuilt with
+--                       reindex.lua, and otherwise 0
 --
 -- Retry-safe.
 local function is_gone(turn, location)
   if score_of(location) then
     -- For most tasks, the FIFO position is the time of publication, by which find_delayed searches. If that search is
     -- inconclusive, the task counts as present, and is checked again after its due time.
-    return find_delayed(score_of(location), 'turn', turn, tonumber(sub(turn, -16)), true) == nil
+    return find_delayed(score_of(location), 'turn', turn, tonumber(sub(turn, -16))) == nil
   end
   local _, owner = fifo_of(turn)
   for _, group in ipairs(readers_of(tasks, {'group', owner})) do
@@ -21,6 +22,7 @@ local function is_gone(turn, location)
     end
   end
   local fields = read_entry(tasks, location)
+  charge(size(fields or {}))
   if fields and #groups_of(tasks) == 0 then
     return false
   elseif fields and not field(fields, 'group') then
@@ -29,7 +31,18 @@ local function is_gone(turn, location)
   return true
 end
 
+-- is_index_lost reports whether the task that has waited longest for its ordering key is missing from the index. No script
+-- would ever admit such a task.
+local function is_index_lost()
+  local member, score = read_delayed('ZRANGEBYSCORE', '-inf', '(0', 'WITHSCORES', 'LIMIT', 0, 1)
+  local turn = field(unpacked(member or '') or {}, 'turn') or ''
+  local position = fifo_of(turn) and tonumber(sub(turn, -16))
+  return position and tonumber(score) == tonumber(waiting_score(position)) and #members('[' .. turn, '[' .. turn, 1) == 0
+end
+
 open_index(KEYS[1])
+local lost = ARGV[2] == '1' and is_index_lost()
+copied_bytes = 0 -- one large task must not slow down every sweep
 local from = ARGV[1] == '' and '(' .. AFTER_HOLDS or ARGV[1]
 for _ = 1, 100 do
   local first = members(from, '+', 1)[1]
@@ -57,4 +70,4 @@ for _ = 1, 100 do
   end
 end
 commit()
-return from
+return {from, lost and 1 or 0}

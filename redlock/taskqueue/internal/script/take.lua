@@ -1,4 +1,4 @@
--- take.lua: read new tasks, as many as the group's concurrency limit permits.
+-- take.lua: read new tasks, as many as the group's concurrency limit permits, or fewer if they are large.
 --
 -- KEYS[1]  stream                                  ARGV[1]  group
 -- KEYS[2]  consumers that have reserved a permit,  ARGV[2]  consumer
@@ -30,13 +30,17 @@ local free = ARGV[3] - redis.call('XPENDING', KEYS[1], ARGV[1])[1] - waiting
 if free <= 0 then
   return {0, {}}
 end
-local read = redis.call('XREADGROUP', 'GROUP', ARGV[1], ARGV[2], 'COUNT', math.min(free, ARGV[4]), 'STREAMS', KEYS[1], '>')
-if not read then
-  redis.call('ZADD', KEYS[2], now + ARGV[5], ARGV[2])
-  return {1, {}}
-end
 local tasks = {}
-for i, entry in ipairs(read[1][2]) do
-  tasks[i] = {entry[1], 1, entry[2]}
+while #tasks < math.min(free, tonumber(ARGV[4])) and copied_bytes < MAX_COPY_BYTES do -- one at a time: the next may be large
+  local read = redis.call('XREADGROUP', 'GROUP', ARGV[1], ARGV[2], 'COUNT', 1, 'STREAMS', KEYS[1], '>')
+  if not read then
+    break
+  end
+  local entry = read[1][2][1]
+  tasks[#tasks + 1] = {entry[1], 1, entry[2]}
+  charge(size(entry[2]))
+end
+if #tasks == 0 then
+  redis.call('ZADD', KEYS[2], now + ARGV[5], ARGV[2])
 end
 return {1, tasks}

@@ -9,7 +9,7 @@
 --         {-1, newest}                the caller's token is outdated
 --
 -- An entry that is pending or unread in any group stays, and so do all later entries. A call deletes at most about ten
--- thousand entries, and leaves the rest to the next call.
+-- thousand entries of each stream and a thousand consumers, and leaves the rest to the next call.
 --
 -- Retry-safe.
 
@@ -31,6 +31,15 @@ local function after(id)
   return ms .. '-' .. string.format('%.0f', tonumber(number) + 1)
 end
 
+-- trim runs XTRIM, and returns the number of deleted entries. Only an approximate trim limits its work.
+local function trim(stream, strategy, threshold)
+  local deleted = redis.call('XTRIM', stream, strategy, '~', threshold)
+  if deleted < 5000 then -- the approximate trim did not reach its limit, so little is left and an exact trim is cheap
+    deleted = deleted + redis.call('XTRIM', stream, strategy, threshold)
+  end
+  return deleted
+end
+
 local entries, consumers, dead = 0, 0, 0
 if redis.call('EXISTS', KEYS[2]) == 1 then
   local floor
@@ -43,25 +52,22 @@ if redis.call('EXISTS', KEYS[2]) == 1 then
     if not floor or less(keep, floor) then
       floor = keep
     end
-    for _, info in ipairs(redis.call('XINFO', 'CONSUMERS', KEYS[2], group.name)) do
+    for _, info in ipairs(consumers < 1000 and redis.call('XINFO', 'CONSUMERS', KEYS[2], group.name) or {}) do
       local consumer = to_map(info)
-      if consumer.pending == 0 and consumer.idle >= tonumber(ARGV[2]) then
+      if consumers < 1000 and consumer.pending == 0 and consumer.idle >= tonumber(ARGV[2]) then
         redis.call('XGROUP', 'DELCONSUMER', KEYS[2], group.name, consumer.name)
         consumers = consumers + 1
       end
     end
   end
   if floor then
-    entries = redis.call('XTRIM', KEYS[2], 'MINID', '~', floor)
-    if entries < 5000 then -- the approximate trim did not reach its limit, so little is left and an exact trim is cheap
-      entries = entries + redis.call('XTRIM', KEYS[2], 'MINID', floor)
-    end
+    entries = trim(KEYS[2], 'MINID', floor)
   end
 end
 if ARGV[3] ~= '' then
-  dead = dead + redis.call('XTRIM', KEYS[3], 'MINID', ARGV[3])
+  dead = dead + trim(KEYS[3], 'MINID', ARGV[3])
 end
 if ARGV[4] ~= '' then
-  dead = dead + redis.call('XTRIM', KEYS[3], 'MAXLEN', ARGV[4])
+  dead = dead + trim(KEYS[3], 'MAXLEN', ARGV[4])
 end
 return {entries, consumers, dead}

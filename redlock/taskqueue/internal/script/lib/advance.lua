@@ -23,7 +23,6 @@ local function admit(turn)
   local fields, member = find_delayed(score, 'turn', turn)
   removals[turn] = true
   if not fields then
-    copied_bytes = copied_bytes + 2048 -- charge the failed search as one small task
     return copied_bytes >= MAX_COPY_BYTES
   end
   delayed_removals[member] = true

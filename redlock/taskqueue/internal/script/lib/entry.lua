@@ -13,6 +13,15 @@ end
 -- for long.
 local MAX_COPY_BYTES = 4194304
 
+-- copied_bytes measures the work that the script has done, for comparison with MAX_COPY_BYTES.
+local copied_bytes = 0
+
+-- charge records that the script has read or written a task of this size. A small task counts as 2 KiB, because the command
+-- then takes longer than the copy.
+local function charge(bytes)
+  copied_bytes = copied_bytes + (bytes > 2048 and bytes or 2048)
+end
+
 local function size(fields)
   local bytes = 0
   for _, text in ipairs(fields) do

@@ -75,10 +75,6 @@ local function flush()
   removals, delayed_removals = {}, {}
 end
 
--- copied_bytes counts the bytes of tasks that the script has read, so that the script can return before it blocks the
--- server.
-local copied_bytes = 0
-
 local function score_of(location)
   return string.match(location, '^@(.*)$')
 end
@@ -87,74 +83,14 @@ local function location_at(score)
   return string.format('@%.0f', score)
 end
 
--- Many tasks can be due in the same millisecond: reminders for nine o'clock, for example. If more than MANY_DUE tasks share
--- a score, a script does not read them all. It does a binary search on their first field, published_us, by which Redis sorts
--- them; see with_published.
-local MANY_DUE = 64
-
--- published_at returns the publication time that a delayed task has in its field published_us, given the task's id, or nil
--- if the id holds no time. The id either contains that time (see publish.lua), or is an entry id from which the time is
--- computed.
-local function published_at(task)
-  local ms, number = split(task)
-  return ms and ms * 1000 + math.min(tonumber(number), 999) or tonumber(string.match(task, '%-(' .. string.rep('%d', 16) .. ')'))
-end
-
--- published_around returns up to four delayed tasks, beginning with the first one that has the score and was published at or
--- after time. It uses a binary search.
-local function published_around(key, score, time)
-  local due, low, high = tonumber(score), 0, redis.call('ZCARD', key)
-  while low < high do
-    local middle = math.floor((low + high) / 2)
-    local found = redis.call('ZRANGE', key, middle, middle, 'WITHSCORES')
-    local its_due, its_time = tonumber(found[2]), tonumber(string.match(found[1], '^12:published_us16:(' .. string.rep('%d', 16) .. ')'))
-    if its_due < due or its_due == due and its_time and its_time < time then
-      low = middle + 1
-    else
-      high = middle
-    end
-  end
-  return redis.call('ZRANGE', key, low, low + 3)
-end
-
-local function first_with(list, name, value)
-  for _, member in ipairs(list) do
-    local fields = string.find(member, value, 1, true) and unpacked(member)
-    if fields and field(fields, name) == value then
-      return fields, member
-    end
-  end
-end
-
--- find_delayed returns the fields and the member of the delayed task that has the score and whose field name equals value,
--- or nil if there is none. time is the task's published_us, or nil. If more than MANY_DUE tasks have the score and the
--- search by time fails, find_delayed reads all tasks with the score, or returns false if no_full_read is set.
-local by_score, is_whole = {}, {}
-local function find_delayed(score, name, value, time, no_full_read)
-  if not by_score[score] then
-    by_score[score] = redis.call('ZRANGEBYSCORE', delayed, score, score, 'LIMIT', '0', MANY_DUE + 1)
-    is_whole[score], copied_bytes = #by_score[score] <= MANY_DUE, copied_bytes + size(by_score[score])
-  end
-  if not is_whole[score] then
-    local near = time and published_around(delayed, score, time) or {}
-    local fields, member = first_with(near, name, value)
-    copied_bytes = copied_bytes + 5 * size(near) -- estimate of the bytes that the binary search has read
-    if fields or no_full_read then
-      return fields or false, member
-    end
-    by_score[score], is_whole[score] = redis.call('ZRANGEBYSCORE', delayed, score, score), true
-    copied_bytes = copied_bytes + size(by_score[score])
-  end
-  return first_with(by_score[score], name, value)
-end
-
 -- is_unfinished reports whether a group is working on an entry or has yet to read it. group is an item of groups_of. A
 -- canceled entry counts as unfinished until its handler has returned: the entry is deleted, but stays pending.
 local function is_unfinished(group, id)
   if not is_unread(group, id) then
+    charge(0)
     return #redis.call('XPENDING', tasks, group[2], id, id, 1) > 0
   end
   local fields = read_entry(tasks, id)
-  copied_bytes = copied_bytes + size(fields or {})
+  charge(size(fields or {}))
   return fields ~= nil
 end

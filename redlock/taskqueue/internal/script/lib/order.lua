@@ -82,7 +82,7 @@ local function join(fields, prefix)
     position = math.max(position, (place.last or 0) + 1) -- stay behind the last task even if the clock was set back
   end
   local digits = string.format('%016.0f', position)
-  local task = prefix and prefix .. '-' .. digits
+  local task, bytes = prefix and prefix .. '-' .. digits, size(fields)
   for i, place in ipairs(places) do
     if i > 1 and place.fifo == places[1].fifo then -- the copies in a shared FIFO follow each other
       position = position + 1
@@ -93,11 +93,13 @@ local function join(fields, prefix)
       set[#set + 1] = 'task'
       set[#set + 1] = task
     end
+    local copy = with_fields(fields, set)
     if place.waits then
-      store(delayed, waiting_score(position), with_fields(fields, set))
+      store(delayed, waiting_score(position), copy)
     else
-      append(tasks, with_fields(fields, set))
+      append(tasks, copy)
     end
+    charge(bytes + 256 * #places) -- each copy has a field for each group
     last_positions[place.fifo] = position
   end
   return task

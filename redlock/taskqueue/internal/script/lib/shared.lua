@@ -53,6 +53,7 @@ local function copy_for_groups(fifo, turn)
   for i, name in ipairs(names) do
     local set = copy_fields(fifo .. string.format('%016.0f', position + i), name, names)
     store(delayed, waiting_score(position + i), with_fields(fields, set))
+    charge(#member)
   end
   return true
 end
@@ -81,6 +82,7 @@ local function owner_for(group, turn, location)
     return nil
   else
     fields = read_entry(tasks, location)
+    charge(size(fields or {}))
   end
   return field(fields or {}, 'group') or ''
 end

@@ -69,7 +69,7 @@ end
 local function store(key, score, fields)
   redis.call('ZADD', key, score, pack(fields))
   if key == delayed then
-    by_score[score] = nil -- find_delayed must read this score again
+    by_score[score] = nil -- waiting_at must read this score again
     record(fields, '@' .. score)
   end
 end

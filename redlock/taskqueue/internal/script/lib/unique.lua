@@ -13,9 +13,11 @@
 -- all holds in one step.
 local HOLDS, AFTER_HOLDS = '0:0:#', '0:0:$'
 
-local function holds_of(key)
-  local prefix = HOLDS .. pack({key})
-  return members('[' .. prefix .. '0', '(' .. prefix .. ':', -1)
+-- holds_of returns the holds that begin with a list: a key, or a key and a task's id. Requeued dead letters can give a key
+-- any number of holds, so it returns at most a thousand.
+local function holds_of(list)
+  local prefix = HOLDS .. pack(list)
+  return members('[' .. prefix .. '0', '(' .. prefix .. ':', 1000)
 end
 
 -- parse_hold returns the task id, the group and the location that a uniqueness hold records.
@@ -33,11 +35,14 @@ local function was_given_back(fields)
   return field(fields, 'earlier_deliveries') ~= nil
 end
 
--- hold_unique reserves the uniqueness key of a task, if it has one, by recording the task's location in the index.
+-- hold_unique reserves the uniqueness key of a task, if it has one, by recording the task's location in the index. It
+-- returns the hold, or nil.
 local function hold_unique(fields, location, group)
   local key = field(fields, 'unique_key')
   if key and not (frees_at_start(fields) and was_given_back(fields)) then
-    add_member(HOLDS .. pack({key, field(fields, 'task') or location, group or field(fields, 'group') or '', location}))
+    local hold = HOLDS .. pack({key, field(fields, 'task') or location, group or field(fields, 'group') or '', location})
+    add_member(hold)
+    return hold
   end
 end
 
@@ -53,11 +58,11 @@ local function release_unique(fields, location, group)
   if frees_at_start(fields) and not score_of(location) then
     group = nil -- a group has received the task, so its holds would only pile up while another group lags behind
   end
-  for _, hold in ipairs(holds_of(key)) do
-    local holder, held_for, held_at = parse_hold(hold)
-    if holder == task and (not group or held_for == group) then
+  for _, hold in ipairs(holds_of({key, task})) do
+    local _, held_for, held_at = parse_hold(hold)
+    if not group or held_for == group then
       removals[hold] = true
-    elseif holder == task and held_for == '' then -- replace the hold for all groups with one for each remaining group
+    elseif held_for == '' then -- replace the hold for all groups with one for each remaining group
       removals[hold] = true
       for _, other in ipairs(groups_of(tasks)) do
         if other[2] ~= group then
@@ -79,7 +84,8 @@ local function is_wanted(fields, id)
 end
 
 -- held_task returns the fields of the task of a hold (a reservation of a uniqueness key). It returns nil if the hold is
--- stale: the task has ended, or has left the location that the hold records.
+-- stale: the task has ended, or has left the location that the hold records. It returns false if only relocate.lua can tell;
+-- see find_delayed.
 local function held_task(hold)
   local task, group, location = parse_hold(hold)
   local score = score_of(location)
@@ -91,7 +97,7 @@ local function held_task(hold)
     return copy
   end
   local fields = read_entry(tasks, location)
-  copied_bytes = copied_bytes + size(fields or {})
+  charge(size(fields or {}))
   return fields and is_wanted(fields, location) and fields or nil
 end
 
@@ -116,15 +122,20 @@ end
 
 -- find_holder returns the id of a task for which the new task must be skipped. If there is none, it returns nil and the stale
 -- holds of the key. If either task is unique only until it starts, a task that any group has received is no reason to skip.
+--
+-- If the answer would take too long, a new task that is unique only until it starts is not skipped: that costs one more run.
 local function find_holder(new)
   local stale, awaited = {}, {}
-  for _, hold in ipairs(holds_of(field(new, 'unique_key'))) do
+  for _, hold in ipairs(holds_of({field(new, 'unique_key')})) do
+    if copied_bytes >= 4 * MAX_COPY_BYTES and (#stale > 0 or frees_at_start(new)) then
+      break
+    end
     local task, _, location = parse_hold(hold)
     local fields = held_task(hold)
     awaited[task] = awaited[task] or {}
-    if not fields then
+    if fields == nil or fields == false and not frees_at_start(new) then
       stale[#stale + 1] = hold
-    elseif not (frees_at_start(new) or frees_at_start(fields)) or awaits_all_groups(fields, location, awaited[task]) then
+    elseif fields and (not (frees_at_start(new) or frees_at_start(fields)) or awaits_all_groups(fields, location, awaited[task])) then
       return task
     end
   end
