@@ -32,7 +32,8 @@ import (
 // With visibility timeout V ([WithVisibility], 30 s), reclaim interval R ([WithReclaim], 5 s), MaxDeliveries D (5),
 // MaxRetries M (25) and concurrency C:
 //
-//	a dead consumer's task runs again after      at most V + 1.2 R, if a worker is free (36 s); at once after an orderly stop
+//	a dead consumer's task runs again after      at most V + 1.2 R, if a worker is free (36 s), and otherwise before any new
+//	                                             task; after an orderly stop, it joins the end of the queue at once
 //	a task that kills its process runs           at most D times for each of its M + 1 tries
 //	a crash repeats                              the tasks that the process was working on, at most C, and those whose
 //	                                             outcomes were in flight
@@ -40,6 +41,7 @@ import (
 //	a cut-off worker's context is canceled       after at most 0.99 V, before another consumer can get its task
 //	a delayed task is late by                    about a second at most; up to 1.2 R + 7 s if the consumer that moves such
 //	                                             tasks has died, and no leader moves them
+//	after the server has lost its data           consumers create their groups again, and resume within about 6 s
 //	a pause takes effect within                  1.2 R, for R of at least a second: blocking reads return up to 100 ms late
 //	commands per second while idle               at most 1 for each consumer, and 4 for the queue with a leader
 //

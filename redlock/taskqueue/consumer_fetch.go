@@ -118,8 +118,8 @@ func (f *fetcher) fetch(ctx context.Context, room int, block time.Duration) {
 }
 
 // checkQueue polls the state that all consumers share: whether the queue is paused, whether a consumer moves delayed tasks,
-// and whether a search for tasks of dead consumers is due. If a search is due, this consumer runs it for the whole group.
-// checkQueue returns the time until the next check.
+// and whether a search for tasks of dead consumers is due. If a search is due, this consumer runs it for the whole group, as soon
+// as it has room. checkQueue returns the time until the next check.
 func (f *fetcher) checkQueue(ctx context.Context, room int) time.Duration {
 	random := rand.Float64()
 	now, err := f.queueState()

@@ -11,7 +11,6 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock/taskqueue"
 )
@@ -79,9 +78,7 @@ func TestWithLimit_ConsumerWaitingForTaskCountsTowardsLimit(t *testing.T) {
 // its consumer made while waiting for the task must not count as a second one. A consumer also takes no permit for a task
 // that none of its workers is free to start.
 func TestWithLimit_UsesOnePermitPerRunningTask(t *testing.T) {
-	t.Parallel()
-	quorumtest.WatchStalls(t).Run(t, 5, func(trial *quorumtest.Trial) {
-		c := newClient(t)
+	simulate(t, func(t *testing.T, _ *simulation, c *redis.Client) {
 		long, begun := make(chan bool), make(chan bool, 1)
 		defer close(long)
 		begin := func() {
@@ -95,7 +92,7 @@ func TestWithLimit_UsesOnePermitPerRunningTask(t *testing.T) {
 				taskqueue.WithHooks(taskqueue.Hooks{Released: func(taskqueue.ReleasedEvent) { t.Error("a task was prefetched behind the long one, and then released") }}))
 		}
 		run := func(task string) {
-			awaitBlocked(t, c, 1)
+			time.Sleep(100 * time.Millisecond) // the consumer begins to wait for a task
 			publish(t, c, task)
 			receive(t, begun)
 		}
@@ -107,8 +104,8 @@ func TestWithLimit_UsesOnePermitPerRunningTask(t *testing.T) {
 		for range 3 {
 			run("short")
 		}
-		if took := time.Since(began); took > taskqueue.DefaultVisibility/10 {
-			trial.Miss(300*time.Millisecond, "three short tasks took %v while a long one ran, want them not to wait for a permit", took)
+		if took := time.Since(began); took > time.Second {
+			t.Errorf("three short tasks took %v while a long one ran, want them not to wait for a permit", took)
 		}
 	})
 }

@@ -1,6 +1,8 @@
 package taskqueue_test
 
 import (
+	"fmt"
+	"math/rand/v2"
 	"slices"
 	"testing"
 	"time"
@@ -41,14 +43,53 @@ func TestConsumer_BackgroundCommandsDoNotGrowWithConsumerCount(t *testing.T) {
 	testkit.Eventually(t, "the delayed task is done", func() bool { return idle(t, c) })
 }
 
-// If the consumer that moves delayed tasks dies, another one takes its place.
-func TestDelayedTasks_AreMovedByAnotherConsumerAfterMovingConsumerDies(t *testing.T) {
+// A delayed task starts at most a second late, whenever it is published. If the consumer that moves delayed tasks dies, another one
+// takes its place within the time that the comment on Consumer states.
+func TestDelayedTasks_StartOnTime(t *testing.T) {
+	simulate(t, func(t *testing.T, s *simulation, c *redis.Client) {
+		var l timeline
+		check := func(name string, bound time.Duration) {
+			t.Helper()
+			delay := time.Millisecond + rand.N(100*time.Millisecond)
+			publish(t, c, name, taskqueue.Delay(delay))
+			due := time.Now().Add(delay)
+			if late := l.await(t, name, 1)[0].Sub(due); late > bound {
+				t.Errorf("the task %q started %v late, want at most %v", name, late, bound)
+			}
+		}
+		crash := s.start(l.handler(between(0, 0)))
+		for n := range 20 {
+			check(fmt.Sprint(n), time.Second+20*time.Millisecond)
+		}
+		s.start(l.handler(between(0, 0)))
+		crash()
+		time.Sleep(6 * time.Second) // miniredis does not end the dead consumer's blocking read, which would take the task
+		check("after the crash", 7*time.Second)
+	})
+}
+
+// A consumer without a free worker still moves delayed tasks, so that they get their place in the queue when they are due.
+func TestDelayedTasks_AreMovedWhileAllWorkersAreBusy(t *testing.T) {
+	simulate(t, func(t *testing.T, s *simulation, c *redis.Client) {
+		testkit.Must(t, c.Set(t.Context(), moverKey, "a consumer that has died", 6*time.Second).Err())
+		publish(t, c, "long")
+		publish(t, c, "delayed", taskqueue.Delay(time.Second))
+		s.start(hang, taskqueue.WithConcurrency(1))
+		time.Sleep(13 * time.Second)
+		if n := stats(t, c).Delayed; n != 0 {
+			t.Errorf("%d tasks are still delayed, want 0", n)
+		}
+	})
+}
+
+func TestDelay_AcceptsTimeThatHasPassed(t *testing.T) {
 	t.Parallel()
 	c := newClient(t)
-	testkit.Must(t, c.Set(t.Context(), moverKey, "~ the greatest ID, of a consumer that has died", 300*time.Millisecond).Err())
-	start(t, c, doNothing)
-	publish(t, c, "p", taskqueue.Delay(time.Millisecond))
-	testkit.Eventually(t, "the delayed task is done", func() bool { return idle(t, c) })
+	publish(t, c, "late", taskqueue.Delay(-time.Hour))
+	publishMany(t, c, 2, "late", taskqueue.Delay(-1))
+	if s := stats(t, c); s.Entries != 3 || s.Delayed != 0 {
+		t.Errorf("the stats are %+v, want three tasks in the stream", s)
+	}
 }
 
 // A consumer that stops deletes the mover key, so that another consumer can start moving delayed tasks immediately.

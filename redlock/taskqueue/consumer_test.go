@@ -266,27 +266,27 @@ func TestConsumer_TaskResultRejectedByRedisDoesNotDelayOtherAcks(t *testing.T) {
 
 // A task that runs for longer than the visibility timeout is not redelivered, because its consumer extends the timeout.
 func TestConsumer_ExtendsVisibilityOfLongTask(t *testing.T) {
-	t.Parallel()
-	const visibility = stallProofVisibility
-	c := newClient(t)
-	var l journal
-	publish(t, c, "p")
-	handle := func(ctx context.Context, _ taskqueue.Task[string]) error {
-		l.add("run")
-		select {
-		case <-time.After(visibility * 3 / 2):
-		case <-ctx.Done():
-			l.add("ended: %v", context.Cause(ctx))
+	simulate(t, func(t *testing.T, _ *simulation, c *redis.Client) {
+		const visibility = 10 * time.Second
+		var l journal
+		publish(t, c, "p")
+		handle := func(ctx context.Context, _ taskqueue.Task[string]) error {
+			l.add("run")
+			select {
+			case <-time.After(visibility * 3 / 2):
+			case <-ctx.Done():
+				l.add("ended: %v", context.Cause(ctx))
+			}
+			return nil
 		}
-		return nil
-	}
-	for range 2 {
-		start(t, c, handle, taskqueue.WithVisibility(visibility), taskqueue.WithReclaim(taskqueue.MinReclaim))
-	}
-	testkit.Eventually(t, "the task is done", func() bool { return idle(t, c) })
-	if all := l.all(); len(all) != 1 {
-		t.Errorf("log %q, want one run to the end", all)
-	}
+		for range 2 {
+			start(t, c, handle, taskqueue.WithVisibility(visibility), taskqueue.WithReclaim(time.Second))
+		}
+		testkit.Eventually(t, "the task is done", func() bool { return idle(t, c) })
+		if all := l.all(); len(all) != 1 {
+			t.Errorf("log %q, want one run to the end", all)
+		}
+	})
 }
 
 // A consumer that restarts under the same name resumes its tasks.
@@ -313,56 +313,56 @@ func awaitBlocked(t *testing.T, c redis.UniversalClient, consumers int) {
 
 // Prefetched tasks that wait behind long ones are released, so that other consumers can run them.
 func TestPrefetch_ReleasesTasksStuckBehindLongOnes(t *testing.T) {
-	t.Parallel()
-	c := newClient(t)
-	var l journal
-	blocked := make(chan struct{})
-	handle := func(_ context.Context, task taskqueue.Task[string]) error {
-		if task.Payload == "long" {
-			<-blocked
+	simulate(t, func(t *testing.T, _ *simulation, c *redis.Client) {
+		var l journal
+		blocked := make(chan struct{})
+		handle := func(_ context.Context, task taskqueue.Task[string]) error {
+			if task.Payload == "long" {
+				<-blocked
+			}
+			l.add("%s", task.Payload)
+			return nil
 		}
-		l.add("%s", task.Payload)
-		return nil
-	}
-	one := start(t, c, handle, taskqueue.WithConcurrency(2), taskqueue.WithHooks(l.hooks()))
-	for range 100 {
-		publish(t, c, "warm")
-	}
-	testkit.Eventually(t, "the warm-up tasks have shown the consumer that tasks are short", func() bool { return l.count("warm") == 100 })
-	tasks := []string{"long", "long"}
-	for range 20 {
-		tasks = append(tasks, "short")
-	}
-	ids, err := producer(t, c).PublishMany(t.Context(), tasks)
-	testkit.Must(t, err)
-	testkit.Eventually(t, "the first consumer has fetched all tasks", func() bool {
-		return stats(t, c).Groups[0].Pending == 22 || l.count("released "+ids[2]) > 0 // after a stall, it may have released them
+		one := start(t, c, handle, taskqueue.WithConcurrency(2))
+		for range 100 {
+			publish(t, c, "warm")
+		}
+		testkit.Eventually(t, "the warm-up tasks have shown the consumer that tasks are short", func() bool { return l.count("warm") == 100 })
+		tasks := []string{"long", "long"}
+		for range 20 {
+			tasks = append(tasks, "short")
+		}
+		_, err := producer(t, c).PublishMany(t.Context(), tasks)
+		testkit.Must(t, err)
+		testkit.Eventually(t, "the first consumer has fetched all tasks", func() bool {
+			return stats(t, c).Groups[0].Pending == 22
+		})
+		two := start(t, c, handle)
+		testkit.Eventually(t, "the short tasks are done", func() bool { return l.count("short") == 20 })
+		close(blocked)
+		testkit.Eventually(t, "the long tasks are done", func() bool { return idle(t, c) })
+		one()
+		two()
+		if l.count("long") != 2 || l.count("short") != 20 {
+			t.Errorf("log %q, want each task once", l.all())
+		}
 	})
-	two := start(t, c, handle)
-	testkit.Eventually(t, "the short tasks are done", func() bool { return l.count("short") == 20 })
-	close(blocked)
-	testkit.Eventually(t, "the long tasks are done", func() bool { return idle(t, c) })
-	one()
-	two()
-	if l.count("long") != 2 || l.count("short") != 20 {
-		t.Errorf("log %q, want each task once", l.all())
-	}
 }
 
 func TestWithTaskTimeout_CancelsHandlerAndRetries(t *testing.T) {
-	t.Parallel()
-	c := newClient(t)
-	var l journal
-	publish(t, c, "p", taskqueue.MaxRetries(1))
-	start(t, c, func(ctx context.Context, _ taskqueue.Task[string]) error {
-		<-ctx.Done()
-		l.add("%v", context.Cause(ctx))
-		return ctx.Err()
-	}, taskqueue.WithTaskTimeout(time.Millisecond))
-	testkit.Eventually(t, "the task is dead-lettered", func() bool { return stats(t, c).Dead == 1 })
-	if n := l.count(context.DeadlineExceeded.Error()); n != 2 {
-		t.Errorf("log %q, want two tries", l.all())
-	}
+	simulate(t, func(t *testing.T, _ *simulation, c *redis.Client) {
+		var l journal
+		publish(t, c, "p", taskqueue.MaxRetries(1))
+		start(t, c, func(ctx context.Context, _ taskqueue.Task[string]) error {
+			<-ctx.Done()
+			l.add("%v", context.Cause(ctx))
+			return ctx.Err()
+		}, taskqueue.WithTaskTimeout(time.Millisecond))
+		testkit.Eventually(t, "the task is dead-lettered", func() bool { return stats(t, c).Dead == 1 })
+		if n := l.count(context.DeadlineExceeded.Error()); n != 2 {
+			t.Errorf("log %q, want two tries", l.all())
+		}
+	})
 }
 
 // A task's stream entry is deleted while its handler runs. The consumer must not conclude that another consumer has finished

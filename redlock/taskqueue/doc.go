@@ -27,7 +27,8 @@
 //     no lock, leader or clock. By default, the tasks of a dead consumer are redelivered within 36 seconds.
 //   - One outcome: Redis accepts the result of at most one delivery of a task. The late result of a stalled worker is
 //     rejected.
-//   - Each tick of a schedule adds exactly one task, even when the leader changes.
+//   - Each tick of a schedule adds exactly one task, even when the leader changes. If Redis forgets a tick, the task
+//     that is added again has the same [Task.ID].
 //
 // "Arguments and callbacks" in package [redlock] says what happens if a handler, a codec or a hook panics.
 //
@@ -40,7 +41,7 @@
 //     and WAIT where needed, make that less likely.
 //   - The visibility timeout ([WithVisibility]) must be longer than the TTL of any lock that a handler acquires.
 //   - Tasks without an ordering key run in any order.
-//   - Finished tasks are deleted at once with one group of consumers, and within minutes with several; see [WithGroup].
+//   - Finished tasks are deleted at once with one group of consumers, and usually within minutes with several; see [WithGroup].
 //   - A payload has at most 8 MiB, and a batch at most 512 MiB.
 //
 // # Requirements
@@ -66,7 +67,8 @@ package taskqueue
 //	retry     fail.lua adds the task again, at once or as a delayed one, which promote.lua moves to the stream when it
 //	          is due; after the last retry it adds a dead letter
 //	order     a task with an ordering key waits among the delayed ones (order.lua), until the script that ends its
-//	          predecessor admits it (advance.lua). sweep.lua repairs the index if no such script has run
+//	          predecessor admits it (advance.lua). sweep.lua repairs the index if no such script has run, and
+//	          reindex.lua rebuilds an index that was lost
 //	cancel    cancel.lua deletes the task; if a consumer has it, confirm.lua frees its key when the handler has returned
 //
 // From fetch until the server has the outcome, extendLoop keeps other consumers from taking the task over. The Lua files are

@@ -56,3 +56,19 @@ func (s Steps) Promote(ctx context.Context) error {
 	_, err := fencedClient{client: s.Client, names: n}.run(ctx, 2, script.Promote, []string{n.delayed, n.tasks, n.dead}, MaxCount)
 	return err
 }
+
+// Repair runs one step of the repair of the index, and reports whether it has found the index lost.
+func (s Steps) Repair(ctx context.Context) (lost bool, err error) {
+	r := repairer{onLost: func() { lost = true }}
+	err = r.step(ctx, s.Client, s.names().tasks, true)
+	return lost, err
+}
+
+// Maintain does the work that is due at the beginning of a leader's term.
+func (s Steps) Maintain(ctx context.Context, opts ...MaintainerOption) error {
+	m, err := NewMaintainer(s.Client, s.Queue, nil, opts...)
+	if err == nil {
+		_, err = m.newTerm(1).runDue(ctx)
+	}
+	return err
+}

@@ -3,14 +3,15 @@ package taskqueue_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock/taskqueue"
 )
@@ -25,58 +26,55 @@ func cancelTask(t *testing.T, i *taskqueue.Inspector, id string, want taskqueue.
 // A task can be canceled in every state: delayed, waiting for its ordering key, waiting for a consumer, or running. A second
 // Cancel finds nothing, no data is left behind, and the next task with the same ordering key runs.
 func TestCancel_RemovesTaskInEveryState(t *testing.T) {
-	t.Parallel()
-	c := newClient(t)
-	i, turns := inspector(t, c), taskqueue.OneAtATime("ada")
-	began, ended := make(chan string, 6), make(chan error, 6)
-	start(t, c, func(ctx context.Context, task taskqueue.Task[string]) error {
-		began <- task.Payload
-		select {
-		case <-ctx.Done():
-			ended <- context.Cause(ctx)
-		case <-t.Context().Done():
+	simulate(t, func(t *testing.T, _ *simulation, c *redis.Client) {
+		i, turns := inspector(t, c), taskqueue.OneAtATime("ada")
+		began, ended := make(chan string, 6), make(chan error, 6)
+		start(t, c, func(ctx context.Context, task taskqueue.Task[string]) error {
+			began <- task.Payload
+			select {
+			case <-ctx.Done():
+				ended <- context.Cause(ctx)
+			case <-t.Context().Done():
+			}
+			return ctx.Err()
+		}, taskqueue.WithConcurrency(2), taskqueue.WithPrefetch(0))
+		running := publish(t, c, "running", turns)
+		receive(t, began)
+		plain := publish(t, c, "plain")
+		receive(t, began)
+		tasks := []string{
+			publish(t, c, "delayed", taskqueue.Delay(time.Hour)),
+			publish(t, c, "waits for its ordering key", turns),
+			publish(t, c, "waits for a consumer"),
 		}
-		return ctx.Err()
-	}, taskqueue.WithVisibility(stallProofVisibility), taskqueue.WithConcurrency(2), taskqueue.WithPrefetch(0))
-	running := publish(t, c, "running", turns)
-	receive(t, began)
-	plain := publish(t, c, "plain")
-	receive(t, began)
-	tasks := map[string]string{
-		"delayed":                      publish(t, c, "delayed", taskqueue.Delay(time.Hour)),
-		"waiting for its ordering key": publish(t, c, "waits", turns),
-		"waiting for a consumer":       publish(t, c, "another"),
-	}
-	last := publish(t, c, "last", turns)
-	for name, id := range tasks {
-		t.Run(name, func(t *testing.T) {
+		last := publish(t, c, "last", turns)
+		for _, id := range tasks {
 			cancelTask(t, i, id, taskqueue.Cancelled)
 			cancelTask(t, i, id, taskqueue.NotFound)
-		})
-	}
-	for _, id := range []string{plain, running} {
-		cancelTask(t, i, id, taskqueue.Interrupted)
-		if cause := receive(t, ended); !errors.Is(cause, taskqueue.ErrCancelled) {
-			t.Errorf("the context of a canceled task has the cause %v, want ErrCancelled", cause)
 		}
-		cancelTask(t, i, id, taskqueue.NotFound)
-	}
-	if next := receive(t, began); next != "last" {
-		t.Errorf("%q runs after the cancelled task, want the last one of its key", next)
-	}
-	cancelTask(t, i, last, taskqueue.Interrupted)
-	if cause := receive(t, ended); cause == nil {
-		t.Error("the context of the last task has not ended")
-	}
-	testkit.Eventually(t, "the queue and its index are empty", func() bool { return idle(t, c) && c.Exists(t.Context(), turnsKey).Val() == 0 })
+		for _, id := range []string{plain, running} {
+			cancelTask(t, i, id, taskqueue.Interrupted)
+			if cause := receive(t, ended); !errors.Is(cause, taskqueue.ErrCancelled) {
+				t.Errorf("the context of a canceled task has the cause %v, want ErrCancelled", cause)
+			}
+			cancelTask(t, i, id, taskqueue.NotFound)
+		}
+		if next := receive(t, began); next != "last" {
+			t.Errorf("%q runs after the cancelled task, want the last one of its key", next)
+		}
+		cancelTask(t, i, last, taskqueue.Interrupted)
+		if cause := receive(t, ended); cause == nil {
+			t.Error("the context of the last task has not ended")
+		}
+		testkit.Eventually(t, "the queue and its index are empty", func() bool { return idle(t, c) && c.Exists(t.Context(), turnsKey).Val() == 0 })
+	})
 }
 
 // A consumer has prefetched a task, and the task is canceled before it starts. Its handler must never run. As soon as a
 // worker is free, the consumer discards the canceled task, and the next task with the same ordering key runs.
 func TestCancel_PrefetchedTaskNeverRuns(t *testing.T) {
-	t.Parallel()
-	quorumtest.WatchStalls(t).Run(t, 9, func(trial *quorumtest.Trial) {
-		c, turns := newClient(t), taskqueue.OneAtATime("ada")
+	simulate(t, func(t *testing.T, _ *simulation, c *redis.Client) {
+		turns := taskqueue.OneAtATime("ada")
 		var l journal
 		long, endLong := context.WithCancel(t.Context())
 		defer endLong()
@@ -93,21 +91,15 @@ func TestCancel_PrefetchedTaskNeverRuns(t *testing.T) {
 		_, err := producer(t, c).PublishMany(t.Context(), make([]string, 100)) // after short tasks, the consumer starts to prefetch
 		testkit.Must(t, err)
 		testkit.Eventually(t, "the short tasks are done", func() bool { return idle(t, c) })
-		cancelTask(t, inspector(t, c), "none", taskqueue.NotFound) // loads the script, so that the next Cancel is quick
 		publish(t, c, "long")
 		receive(t, begun)
 		ids, err := producer(t, c).PublishMany(t.Context(), []string{"cancelled", "next"}, turns)
 		testkit.Must(t, err)
 		id := ids[0]
 		testkit.Eventually(t, "the consumer has prefetched the task", func() bool {
-			return c.XPending(t.Context(), tasksKey, taskqueue.DefaultGroup).Val().Count == 2 || l.count("released "+id) > 0
+			return c.XPending(t.Context(), tasksKey, taskqueue.DefaultGroup).Val().Count == 2
 		})
-		result, err := inspector(t, c).Cancel(t.Context(), id)
-		testkit.Must(t, err)
-		if result != taskqueue.Interrupted { // the consumer releases a task that has waited behind a long one for a second
-			trial.Miss(300*time.Millisecond, "Cancel = %v, want %v", result, taskqueue.Interrupted)
-			return
-		}
+		cancelTask(t, inspector(t, c), id, taskqueue.Interrupted)
 		testkit.Eventually(t, "the consumer has noticed the cancellation", func() bool { return l.count("lost "+id)+l.count("refused "+id) > 0 })
 		endLong()
 		if next := receive(t, begun); next != "next" {
@@ -264,4 +256,44 @@ func TestCancel_FindsTaskAmongThousandsOfDelayedTasks(t *testing.T) {
 		cancelTask(t, inspector(t, c), id, taskqueue.Cancelled)
 	}
 	cancelTask(t, inspector(t, c), "d-0", taskqueue.NotFound)
+}
+
+// Thousands of tasks have the same due time, so that the search stops between two of them. Before each step, the test removes or adds tasks
+// that the search has passed, which changes the ranks of all others.
+func TestCancel_FindsTaskWhileTasksWithSameDueTimeComeAndGo(t *testing.T) {
+	t.Parallel()
+	const tasks, due = 5000, 4e12
+	for name, change := range map[string]func(c *redis.Client, step int) error{
+		"most of the first step's tasks are removed": func(c *redis.Client, _ int) error {
+			return c.ZRemRangeByRank(t.Context(), delayedKey, 0, 1500).Err()
+		},
+		"the next task is removed too": func(c *redis.Client, _ int) error {
+			return c.ZRemRangeByRank(t.Context(), delayedKey, 0, 2500).Err()
+		},
+		"earlier tasks are added": func(c *redis.Client, step int) error {
+			return c.ZAdd(t.Context(), delayedKey, redis.Z{Score: 1, Member: step}).Err()
+		},
+	} {
+		for _, common := range []string{"", strings.Repeat("x", 100)} { // older versions store the payload first
+			c := newClient(t)
+			members := make([]redis.Z, tasks)
+			for i := range members {
+				members[i] = redis.Z{Score: due, Member: packed("payload", common, "task", fmt.Sprintf("d-%04d", i))}
+			}
+			testkit.Must(t, c.ZAdd(t.Context(), delayedKey, members...).Err())
+			cancelTask(t, inspector(t, c), "none", taskqueue.NotFound) // loads the script into the server's cache
+			changing, step := client(t, c.Options()), 0
+			changing.AddHook(commandHook(func(ctx context.Context, cmd redis.Cmder, send redis.ProcessHook) error {
+				err := send(ctx, cmd)
+				if cmd.Name() == "evalsha" {
+					step++
+					err = errors.Join(err, change(c, step))
+				}
+				return err
+			}))
+			if got, err := inspector(t, changing).Cancel(t.Context(), "d-3000"); got != taskqueue.Cancelled || err != nil || step != 2 {
+				t.Errorf("%s: Cancel() = %v, %v after %d steps; want Cancelled after 2", name, got, err, step)
+			}
+		}
+	}
 }

@@ -261,3 +261,39 @@ func TestPeriodicRecipe_SkipsBacklogAndRunsOneAtATime(t *testing.T) {
 		t.Errorf("%d runs, want only those of the 3 current ticks", runs.Load())
 	}
 }
+
+// The server goes back to a snapshot from before a tick, and another leader adds that tick again. The ID must be the same, also in later
+// versions, and must differ from the IDs of other ticks, schedules and queues.
+func TestCron_TickHasSameIDWheneverItIsAdded(t *testing.T) {
+	simulate(t, func(t *testing.T, s *simulation, c *redis.Client) {
+		start := time.Now().Truncate(time.Hour)
+		addTicks := func(token uint64, prefix, name string) (ids []string) {
+			t.Helper()
+			s.mini.FlushAll()
+			s.mini.HSet(prefix+"{mail}:cron", name, fmt.Sprint(start.Add(-2*time.Hour).UnixMilli()))
+			stop := lead(t, c, token, taskqueue.WithPrefix(prefix), taskqueue.WithCron(name, taskqueue.Every(time.Hour), func(time.Time) string { return "" }))
+			time.Sleep(time.Second)
+			_ = stop()
+			for _, entry := range c.XRange(t.Context(), prefix+"{mail}:tasks", "-", "+").Val() {
+				ids = append(ids, fmt.Sprint(entry.Values["task"]))
+			}
+			return ids
+		}
+		want := []string{"c-4P4IQ2OLBQ7P-1766617200000", "c-4P4IQ2OLBQ7P-1766620800000"}
+		if other := slices.Concat(addTicks(1, "tq:", "other"), addTicks(1, "staging:", "report")); len(other) != 4 || slices.Contains(other, want[0]) {
+			t.Errorf("another schedule and another queue have the IDs %q, want four that differ from %q", other, want)
+		}
+		for token := range uint64(2) {
+			if ids := addTicks(1+token, "tq:", "report"); !slices.Equal(ids, want) {
+				t.Errorf("leader %d added the IDs %q, want %q", 1+token, ids, want)
+			}
+		}
+
+		cancelTask(t, inspector(t, c), want[0], taskqueue.Cancelled)
+		ran := make(chan taskqueue.Task[string], 1)
+		s.start(func(_ context.Context, task taskqueue.Task[string]) error { ran <- task; return nil })
+		if task := receive(t, ran); task.ID != want[1] || task.Published.Sub(start).Round(time.Second) != 3*time.Second {
+			t.Errorf("the task has the ID %s and was published at %v, want %s and the time at which the leader added it", task.ID, task.Published, want[1])
+		}
+	})
+}

@@ -209,8 +209,9 @@ func WithCodec[T any](codec Codec[T]) CodecOption {
 // WithGroup sets the consumer group. The consumers of a group share the tasks; each group of a queue gets every task.
 // Default [DefaultGroup].
 //
-// If a queue has two groups, each group gets every task once. Finished tasks are deleted at once with one group, and within
-// minutes with several. A group that is created later sees what is left; see [Inspector.CreateGroup]. If a group was
+// If a queue has two groups, each group gets every task once. Finished tasks are deleted at once with one group. With
+// several, they are deleted within minutes after all groups have finished them and all earlier tasks, so a handler that hangs
+// keeps them stored. A group that is created later sees what is left; see [Inspector.CreateGroup]. If a group was
 // destroyed, its delayed retries and its requeued dead letters are for all groups. The destroyed group's other retries, and
 // the tasks that it had released, run only in groups that were created after the task was first retried or released, and
 // that have not skipped the entry yet. So destroy a group only when it has no tasks left.
@@ -245,7 +246,9 @@ func WithLimit(n int) ConsumerOption {
 }
 
 // WithPrefetch sets the maximum number of tasks that wait in this process, in addition to those being worked on. The
-// Consumer fetches only as many as its workers finish within 10 ms, and at most about 16 MiB. 0 turns prefetching off.
+// Consumer fetches only as many as its workers finish within 10 ms, and as fit into 16 MiB. It estimates both from the previous
+// tasks, because Redis cannot limit a read by size. So if large tasks follow small ones, one read can fetch this many large
+// tasks, and one more for each worker: choose a number that fits into memory at the largest size. 0 turns prefetching off.
 // Default [DefaultPrefetch].
 func WithPrefetch(most int) ConsumerOption {
 	return option(func(c *config) { c.prefetch = most })
@@ -260,8 +263,9 @@ func WithVisibility(d time.Duration) ConsumerOption {
 	return option(func(c *config) { c.visibility = d })
 }
 
-// WithReclaim sets how often one of the consumers of a group searches for tasks of dead consumers. Each interval is random,
-// between 0.9 and 1.1 of this value. The minimum is [MinReclaim]. Default [DefaultReclaim].
+// WithReclaim sets how often one of the consumers of a group searches for tasks of dead consumers. Each interval is
+// between 0.9 and 1.1 of this value, or shorter if such tasks are about to reach their visibility timeout. If a search finds more
+// tasks than there are free workers, it continues whenever a worker becomes free, before new tasks are fetched. The minimum is [MinReclaim]. Default [DefaultReclaim].
 func WithReclaim(every time.Duration) ConsumerOption {
 	return option(func(c *config) { c.reclaim = every })
 }
@@ -286,12 +290,12 @@ func WithMaxRetries(n int) ConsumerOption {
 }
 
 // WithMaxDeliveries sets how often a task may be delivered to consumers that die or disappear while they have it, before it
-// becomes a dead letter. A Consumer takes only one task at a time that is on its third or a later delivery, so that one
-// crash does not count against several such tasks. Default [DefaultMaxDeliveries].
+// becomes a dead letter. Default [DefaultMaxDeliveries].
 //
 // A task that was in flight when processes died is treated as a suspect, a possible cause of the crashes, from its third
-// delivery on. A Consumer has only one suspect at a time, and releases any others. So a task that kills its process does not
-// raise the delivery counts of other suspects.
+// delivery on. A Consumer has only one suspect at a time, so a task that kills its process does not raise the delivery counts of
+// other suspects. It takes over the next suspect as soon as the previous one has an outcome. If a stopping consumer has released a
+// suspect, and that task reaches a Consumer that has another, it is postponed by a second.
 func WithMaxDeliveries(n int) ConsumerOption {
 	return option(func(c *config) { c.maxDeliveries = n })
 }

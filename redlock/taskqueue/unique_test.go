@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -176,5 +177,28 @@ func TestDelayedTaskLookup_DoesNotReadAllTasksWithSameDueTime(t *testing.T) {
 	}
 	if reads == 0 {
 		t.Error("the server has not logged the commands of scripts")
+	}
+}
+
+// A script finds a task among many with the same due time by its time of publication. If that time is not the one in the task's ID, the
+// script cannot tell whether the task exists. Its uniqueness key must stay taken, and must be free once the task is gone.
+func TestUnique_HoldsKeyOfTaskThatCannotBeFoundByTime(t *testing.T) {
+	t.Parallel()
+	for name, option := range map[string]func(string) taskqueue.PublishOption{"Unique": taskqueue.Unique, "UniqueUntilStarted": taskqueue.UniqueUntilStarted} {
+		c, ctx := newClient(t), t.Context()
+		id := publish(t, c, "reminder", option("ada"), taskqueue.Delay(time.Hour))
+		task := c.ZPopMin(ctx, delayedKey).Val()[0]
+		task.Member = strings.Replace(task.Member.(string), "16:1", "16:9", 1)
+		testkit.Must(t, c.ZAdd(ctx, delayedKey, task).Err())
+		delayTogether(t, c, 3000, task.Score, "other")
+		for range 2 {
+			if again, err := producer(t, c).Publish(ctx, "again", taskqueue.Unique("ada")); err != nil || !again.Already || again.ID != id {
+				t.Errorf("%s: Publish() of a duplicate = %+v, %v; want Already and the first task's ID", name, again, err)
+			}
+		}
+		testkit.Must(t, c.ZRem(ctx, delayedKey, task.Member).Err())
+		if again, err := producer(t, c).Publish(ctx, "again", option("ada")); err != nil || again.Already {
+			t.Errorf("%s: Publish() after the task is gone = %+v, %v; want a new task", name, again, err)
+		}
 	}
 }

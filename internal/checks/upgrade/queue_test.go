@@ -247,3 +247,23 @@ func auditAll(t *testing.T, data *redis.Client, queue string, want []string) {
 		t.Fatalf("audit ran %q and stopped with %v, want %q", got, err, want)
 	}
 }
+
+// The ID of a tick is not the ID of a stream entry. Every release must count such a task, and give its handler that ID.
+func TestCron_OldWorkersRunTicksUnderTheirIDs(t *testing.T) {
+	at := newServers(t, quorumtest.LockNodes(t, 3), releasedUser).addresses
+	present := startPresent(t, withQueueUser(t, at, release))
+	for commit := range queueRights {
+		t.Run(commit, func(t *testing.T) {
+			released := startCommit(t, at, commit)
+			call[uint64](present.in(t), "Tasks.Maintain", Upkeep{commit, 1})
+			if state := call[State](released, "Tasks.Inspect", commit); state.Entries == 0 {
+				t.Errorf("the released inspector sees %+v, want a task", state)
+			}
+			try := call[[]Task](released, "Tasks.Work", Work{commit, 1, time.Minute})[0]
+			tick, err := time.Parse(time.RFC3339Nano, try.Headers["tick"])
+			if err != nil || !strings.HasPrefix(try.ID, "c-") || !strings.HasSuffix(try.ID, fmt.Sprint("-", tick.UnixMilli())) {
+				t.Errorf("the released worker ran %+v, want the ID of its tick", try)
+			}
+		})
+	}
+}

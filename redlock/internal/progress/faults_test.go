@@ -126,7 +126,7 @@ func faultsOfOne(top topology, load workload) []fault {
 	}
 	if load.streams { // miniredis cannot be frozen, and the queue has neither channels nor keys for each lane
 		unfit := []string{"data:frozen", "data:stutter", "data:no-publish", "data:no-subscribe"}
-		return slices.DeleteFunc(list, func(f fault) bool { return slices.Contains(unfit, f.name) })
+		return append(slices.DeleteFunc(list, func(f fault) bool { return slices.Contains(unfit, f.name) }), server.with(queueHarms)...)
 	}
 	server.like, server.onKeys = &healthy, true
 	return append(list, server.with(keyHarms)...)

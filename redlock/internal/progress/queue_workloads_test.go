@@ -28,7 +28,7 @@ type queueLoad struct {
 type task struct{ ID, Lane string }
 
 func (q queueLoad) named(name string) workload {
-	return workload{name: name, unit: 30 * time.Second, data: true, streams: true, open: true, start: func(c *client) {
+	return workload{name: name, unit: 30 * time.Second, data: true, streams: true, start: func(c *client) {
 		if c.seat < q.consumers {
 			q.consume(c, q.groups[c.seat%len(q.groups)])
 		}
@@ -37,8 +37,9 @@ func (q queueLoad) named(name string) workload {
 		}
 		q.publish(c, "retry")
 		q.publish(c, "delayed", taskqueue.Delay(time.Second))
-		if len(q.groups) == 1 {
-			q.publish(c, "ordered", taskqueue.OneAtATime(fmt.Sprint("key", c.seat)))
+		q.publish(c, "ordered", taskqueue.OneAtATime(fmt.Sprint("key", c.seat)))
+		if c.seat == 0 { // a second caller with the same key, so that tasks wait for their predecessors
+			q.publish(c, "ordered"+oneClient, taskqueue.OneAtATime("key0"))
 		}
 	}}
 }
@@ -87,4 +88,22 @@ func (q queueLoad) publish(c *client, lane string, opts ...taskqueue.PublishOpti
 		}
 		return nil
 	})
+}
+
+// queueHarms make the queue's server lose data when the phase of the fault ends, so that the checks see the recovery.
+var queueHarms = harms{
+	"older-snapshot": func(w *world, node int, _ []*client) func() {
+		restore := w.streams.snapshot()
+		return func() {
+			w.servers[node].Kill(false)
+			restore()
+			w.servers[node].Restart()
+		}
+	},
+	"emptied-late": func(w *world, node int, victims []*client) func() {
+		return func() { emptied(w, node, victims) }
+	},
+	"index-lost": func(w *world, _ int, _ []*client) func() {
+		return func() { w.streams.mini.Del("tq:{q}:turns") }
+	},
 }

@@ -1,16 +1,16 @@
 package progress
 
 import (
-	"bufio"
 	"context"
 	"fmt"
 	"net"
-	"slices"
 	"strings"
 	"sync"
 
 	"github.com/alicebob/miniredis/v2"
 	"github.com/alicebob/miniredis/v2/server"
+	"github.com/redis/go-redis/v9"
+	"github.com/redis/go-redis/v9/maintnotifications"
 
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/internal/sim/fakeredis"
@@ -76,10 +76,6 @@ func (s *streamServer) intercept(peer *server.Peer, name string, args ...string)
 		peer.WriteError(text)
 		return true
 	}
-	if name == "XCLAIM" && !slices.Contains(args, "RETRYCOUNT") {
-		s.claimWithoutCounting(peer, args)
-		return true
-	}
 	return false
 }
 
@@ -96,24 +92,42 @@ func (s *streamServer) refusal(peer *server.Peer, name string, args []string) st
 	return text
 }
 
-// claimWithoutCounting corrects miniredis, in which XCLAIM with JUSTID counts as a delivery.
-func (s *streamServer) claimWithoutCounting(peer *server.Peer, args []string) {
-	do := func(args ...string) []string {
-		var out strings.Builder
-		inner := server.NewPeer(bufio.NewWriter(&out))
-		inner.Ctx = peer.Ctx
-		s.mini.Server().Dispatch(inner, args)
-		inner.Flush()
-		return strings.Fields(out.String())
-	}
-	stream, group, consumer := args[0], args[1], args[2]
-	var claimed []string
-	for _, id := range args[4 : len(args)-1] {
-		pending := do("XPENDING", stream, group, id, id, "1")
-		deliveries := pending[len(pending)-1][1:]
-		if len(pending) > 1 && len(do("XCLAIM", stream, group, consumer, "0", id, "RETRYCOUNT", deliveries, "JUSTID")) > 1 {
-			claimed = append(claimed, id)
+// snapshotScript returns the commands that recreate the queue's tasks, groups and index. The other keys expire within seconds.
+const snapshotScript = `local commands, now = {}, redis.call('TIME')[1] * 1000
+for _, key in ipairs({KEYS[2], KEYS[3]}) do
+  local members = redis.call('ZRANGE', key, 0, -1, 'WITHSCORES')
+  for i = 1, #members, 2 do
+    table.insert(commands, {'ZADD', key, members[i + 1], members[i]})
+  end
+end
+for _, entry in ipairs(redis.call('XRANGE', KEYS[1], '-', '+')) do
+  table.insert(commands, {'XADD', KEYS[1], entry[1], unpack(entry[2])})
+end
+for _, group in ipairs(redis.call('XINFO', 'GROUPS', KEYS[1])) do
+  table.insert(commands, {'XGROUP', 'CREATE', KEYS[1], group[2], group[8], 'MKSTREAM'})
+  for _, p in ipairs(redis.call('XPENDING', KEYS[1], group[2], '-', '+', 10000)) do
+    table.insert(commands, {'XCLAIM', KEYS[1], group[2], p[2], 0, p[1], 'TIME', now - p[3], 'RETRYCOUNT', p[4], 'FORCE'})
+  end
+end
+return commands`
+
+// snapshot returns a function that takes the queue back to its present state. No client may be connected while that function runs.
+func (s *streamServer) snapshot() (restore func()) {
+	commands := must(s.do("EVAL", snapshotScript, 3, "tq:{q}:tasks", "tq:{q}:delayed", "tq:{q}:turns").Slice())
+	return func() {
+		s.wipe()
+		for _, command := range commands {
+			must(s.do(command.([]any)...).Result())
 		}
 	}
-	peer.WriteStrings(claimed)
+}
+
+// do runs a command without the simulated network.
+func (s *streamServer) do(args ...any) *redis.Cmd {
+	direct := redis.NewClient(&redis.Options{
+		Dialer:                   func(context.Context, string, string) (net.Conn, error) { return s.mini.Dial() },
+		MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled},
+	})
+	defer direct.Close()
+	return direct.Do(context.Background(), args...)
 }

@@ -158,7 +158,8 @@ commit()
 
 local next_cursor = ''
 if seen > 0 and (seen < #page or #page == tonumber(ARGV[5])) then
-  next_cursor = '(' .. page[seen][1]
+  local last = page[seen][1]
+  next_cursor = after(last) == last and '(' .. last or after(last) -- miniredis has no exclusive ranges in XPENDING
 end
 local wait = ARGV[4] == '-' and interval or 0
 if search_key and (suspects_left or room <= 0) then

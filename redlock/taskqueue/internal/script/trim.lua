@@ -21,16 +21,6 @@ local function to_map(list)
   return out
 end
 
--- after returns the smallest entry id greater than id, or id itself if its sequence number is too large for Lua to
--- increment.
-local function after(id)
-  local ms, number = split(id)
-  if #number > 15 then
-    return id
-  end
-  return ms .. '-' .. string.format('%.0f', tonumber(number) + 1)
-end
-
 -- trim runs XTRIM, and returns the number of deleted entries. Only an approximate trim limits its work.
 local function trim(stream, strategy, threshold)
   local deleted = redis.call('XTRIM', stream, strategy, '~', threshold)

@@ -22,6 +22,16 @@ local function less(a, b)
   return digits_less(an, bn)
 end
 
+-- after returns the smallest entry id greater than id, or id itself if its sequence number is too large for Lua to
+-- increment.
+local function after(id)
+  local ms, number = split(id)
+  if #number > 15 then
+    return id
+  end
+  return ms .. '-' .. string.format('%.0f', tonumber(number) + 1)
+end
+
 -- last_delivered returns the id of the last entry that was delivered to a group, given that field of XINFO GROUPS. For a new
 -- group, miniredis reports the id with which the group was created, which may lack its sequence number.
 local function last_delivered(id)

@@ -80,7 +80,7 @@ local function score_of(location)
 end
 
 local function location_at(score)
-  return string.format('@%.0f', score)
+  return string.format('@%.0f', tonumber(score)) -- the Lua of miniredis does not convert a string here
 end
 
 -- is_unfinished reports whether a group is working on an entry or has yet to read it. group is an item of groups_of. A
