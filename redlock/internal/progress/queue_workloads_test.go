@@ -38,8 +38,8 @@ func (q queueLoad) named(name string) workload {
 		q.publish(c, "retry")
 		q.publish(c, "delayed", taskqueue.Delay(time.Second))
 		q.publish(c, "ordered", taskqueue.OneAtATime(fmt.Sprint("key", c.seat)))
-		if c.seat == 0 { // a second caller with the same key, so that tasks wait for their predecessors
-			q.publish(c, "ordered"+oneClient, taskqueue.OneAtATime("key0"))
+		if q.callers == 1 && len(q.groups) == 1 { // under a backlog, each task of one key would wait for the whole backlog
+			q.publish(c, "one-key", taskqueue.OneAtATime("shared"))
 		}
 	}}
 }
@@ -55,7 +55,7 @@ func (q queueLoad) consume(c *client, group string) {
 			return taskqueue.RetryAfter(time.Second, errors.New("once more"))
 		}
 		takes := c.between(time.Second, 7*time.Second)
-		if group != q.groups[len(q.groups)-1] {
+		if group != q.groups[len(q.groups)-1] || t.Payload.Lane == "one-key" {
 			takes /= 10
 		}
 		if err := errors.Join(clock.Sleep(ctx, takes), c.ctx.Err()); err != nil {

@@ -7,7 +7,7 @@
 // Redis does not roll back a script that fails. So before its first real write, a script runs commands that change nothing,
 // to fail early if the Redis user lacks a permission.
 //
-// A script blocks the server, so its work must not grow with the queue. It reads tasks one at a time, because the next may be
+// A script blocks the server, so its work must not grow with the queue. It reads few tasks per command, because the next may be
 // large, counts them with the function charge in lib/entry.lua, and returns a cursor when it has done enough. What remains
 // grows only with the call's arguments, with the number of groups and consumers, or with the logarithm of the number of tasks.
 //

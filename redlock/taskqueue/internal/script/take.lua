@@ -30,16 +30,17 @@ local free = ARGV[3] - redis.call('XPENDING', KEYS[1], ARGV[1])[1] - waiting
 if free <= 0 then
   return {0, {}}
 end
-local tasks = {}
-while #tasks < math.min(free, tonumber(ARGV[4])) and copied_bytes < MAX_COPY_BYTES do -- one at a time: the next may be large
-  local read = redis.call('XREADGROUP', 'GROUP', ARGV[1], ARGV[2], 'COUNT', 1, 'STREAMS', KEYS[1], '>')
-  if not read then
-    break
+-- The next tasks may be large, so each command reads only a few. Reading them one at a time would cost a tenth of the throughput.
+local tasks, wanted = {}, math.min(free, tonumber(ARGV[4]))
+repeat
+  local count = math.min(wanted - #tasks, 5)
+  local read = redis.call('XREADGROUP', 'GROUP', ARGV[1], ARGV[2], 'COUNT', count, 'STREAMS', KEYS[1], '>')
+  local entries = read and read[1][2] or {}
+  for _, entry in ipairs(entries) do
+    tasks[#tasks + 1] = {entry[1], 1, entry[2]}
+    charge(size(entry[2]))
   end
-  local entry = read[1][2][1]
-  tasks[#tasks + 1] = {entry[1], 1, entry[2]}
-  charge(size(entry[2]))
-end
+until #entries < count or #tasks == wanted or copied_bytes >= MAX_COPY_BYTES
 if #tasks == 0 then
   redis.call('ZADD', KEYS[2], now + ARGV[5], ARGV[2])
 end
