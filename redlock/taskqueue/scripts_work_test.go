@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"maps"
 	"regexp"
@@ -74,9 +73,11 @@ var skewedData = map[string]func(t *testing.T, c *redis.Client){
 func TestProveScripts_DoBoundedWorkOnSkewedData(t *testing.T) {
 	t.Parallel()
 	var tested []string
+	cases := 0
 	for name, fill := range skewedData {
 		t.Run(name, func(t *testing.T) {
 			admin := client(t, &redis.Options{Addr: newClient(t).Options().Addr, ReadTimeout: time.Minute})
+			cases++
 			fill(t, admin)
 			testkit.Must(t, admin.ScriptFlush(t.Context()).Err()) // so that the client sends each script's source
 			c, meter := client(t, &redis.Options{Addr: admin.Options().Addr, ReadTimeout: time.Minute}), &workMeter{most: map[string]work{}}
@@ -92,7 +93,7 @@ func TestProveScripts_DoBoundedWorkOnSkewedData(t *testing.T) {
 			t.Logf("the most elements and bytes of one call: %v", meter.most)
 		})
 	}
-	if !strings.Contains(flag.Lookup("test.run").Value.String(), "/") { // no case was left out
+	if cases == len(skewedData) { // -run may have selected only some
 		scripttest.CoversAll(t, "internal/script", tested)
 	}
 }

@@ -73,9 +73,9 @@ func (s *simulation) start(h taskqueue.Handler[string], opts ...taskqueue.Consum
 	consumer, err := taskqueue.NewConsumer(c, queue, h, append(opts, taskqueue.WithGrace(0))...)
 	testkit.Must(s.t, err)
 	ctx, stop := context.WithCancel(s.t.Context())
-	ended := make(chan error, 1)
-	go func() { ended <- consumer.Run(ctx) }()
-	s.t.Cleanup(func() { <-ended })
+	var running sync.WaitGroup
+	running.Go(func() { _ = consumer.Run(ctx) })
+	s.t.Cleanup(running.Wait)
 	return func() {
 		link.Hold(faultproxy.Both)
 		link.Reset()
