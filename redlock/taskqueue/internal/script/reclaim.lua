@@ -37,7 +37,9 @@ local min_idle, room = tonumber(ARGV[3]), tonumber(ARGV[6])
 local max_deliveries, suspect_from, suspects = tonumber(ARGV[7]), tonumber(ARGV[8]), tonumber(ARGV[9])
 local increment, interval = tonumber(ARGV[11]), tonumber(ARGV[12])
 local search_key = interval > 0 and KEYS[3]
-local pending_args = {stream, group, 'IDLE', min_idle, ARGV[4], '+', ARGV[5]}
+local last = string.match(ARGV[4], '^%((%d+%-%d+)$')
+local from = last and after(last) ~= last and after(last) or ARGV[4] -- miniredis has no exclusive ranges in XPENDING
+local pending_args = {stream, group, 'IDLE', min_idle, from, '+', ARGV[5]}
 if ARGV[10] ~= '' then
   pending_args[8] = ARGV[10]
 end
@@ -158,8 +160,7 @@ commit()
 
 local next_cursor = ''
 if seen > 0 and (seen < #page or #page == tonumber(ARGV[5])) then
-  local last = page[seen][1]
-  next_cursor = after(last) == last and '(' .. last or after(last) -- miniredis has no exclusive ranges in XPENDING
+  next_cursor = '(' .. page[seen][1]
 end
 local wait = ARGV[4] == '-' and interval or 0
 if search_key and (suspects_left or room <= 0) then
