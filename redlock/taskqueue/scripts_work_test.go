@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -143,11 +142,18 @@ func maintainAndConsume(t *testing.T, c *redis.Client) {
 	})
 	testkit.Must(t, err)
 
-	var done atomic.Int64
+	done := make(chan struct{}, 20)
 	publishMany(t, c, 20, "task")
 	stop := start(t, c, doNothing, taskqueue.WithName("two"), taskqueue.WithConcurrency(100), taskqueue.WithVisibility(time.Hour),
-		taskqueue.WithHooks(taskqueue.Hooks{Done: func(taskqueue.DoneEvent) { done.Add(1) }}))
-	testkit.Eventually(t, "the consumer has finished some tasks", func() bool { return done.Load() >= 20 })
+		taskqueue.WithHooks(taskqueue.Hooks{Done: func(taskqueue.DoneEvent) {
+			select {
+			case done <- struct{}{}:
+			default:
+			}
+		}}))
+	for range cap(done) {
+		<-done // without a time limit, because measuring makes the scripts slow
+	}
 	stop()
 
 	publishMany(t, c, 2, "task", taskqueue.OneAtATime("ada"))
