@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -158,23 +158,36 @@ func TestDelayedTaskLookup_DoesNotReadAllTasksWithSameDueTime(t *testing.T) {
 			testkit.Must(t, c.ZAdd(t.Context(), delayedKey, redis.Z{Score: due, Member: fmt.Sprintf(`12:published_us16:%d7:payload3:"p"`, published)}).Err())
 		}
 	}
-	testkit.Must(t, errors.Join(c.ConfigSet(t.Context(), "slowlog-log-slower-than", "0").Err(), c.ConfigSet(t.Context(), "slowlog-max-len", "1000").Err()))
+	commands := commandsOf(t, c, func() {
+		if again, err := producer(t, c).Publish(t.Context(), "again", taskqueue.Unique("ada")); err != nil || !again.Already || again.ID != id {
+			t.Fatalf("Publish() of a duplicate = %+v, %v; want Already and the first task's ID", again, err)
+		}
+		cancelTask(t, inspector(t, c), id, taskqueue.Cancelled)
+	})
+	if commands > 100 {
+		t.Errorf("Publish and Cancel took %d commands, want at most 100", commands)
+	}
+}
 
-	if again, err := producer(t, c).Publish(t.Context(), "again", taskqueue.Unique("ada")); err != nil || !again.Already || again.ID != id {
-		t.Fatalf("Publish() of a duplicate = %+v, %v; want Already and the first task's ID", again, err)
-	}
-	if result, err := inspector(t, c).Cancel(t.Context(), id); result != taskqueue.Cancelled || err != nil {
-		t.Fatalf("Cancel() = %v, %v; want Cancelled", result, err)
-	}
-	reads := 0
-	for _, command := range c.SlowLogGet(t.Context(), 1000).Val() {
-		if args := command.Args; args[0] == "ZRANGEBYSCORE" && args[2] != "+inf" {
-			if reads++; !slices.Contains(args, "LIMIT") {
-				t.Errorf("%q reads all tasks with the score", args)
+// A script finds a task among many with the same due time by its time of publication. If that time is not the one in the task's ID, the
+// script cannot tell whether the task exists. Its uniqueness key must stay taken, and must be free once the task is gone.
+func TestUnique_HoldsKeyOfTaskThatCannotBeFoundByTime(t *testing.T) {
+	t.Parallel()
+	for name, option := range map[string]func(string) taskqueue.PublishOption{"Unique": taskqueue.Unique, "UniqueUntilStarted": taskqueue.UniqueUntilStarted} {
+		c, ctx := newClient(t), t.Context()
+		id := publish(t, c, "reminder", option("ada"), taskqueue.Delay(time.Hour))
+		task := c.ZPopMin(ctx, delayedKey).Val()[0]
+		task.Member = strings.Replace(task.Member.(string), "16:1", "16:9", 1)
+		testkit.Must(t, c.ZAdd(ctx, delayedKey, task).Err())
+		delayTogether(t, c, 3000, task.Score, "other")
+		for range 2 {
+			if again, err := producer(t, c).Publish(ctx, "again", taskqueue.Unique("ada")); err != nil || !again.Already || again.ID != id {
+				t.Errorf("%s: Publish() of a duplicate = %+v, %v; want Already and the first task's ID", name, again, err)
 			}
 		}
-	}
-	if reads == 0 {
-		t.Error("the server has not logged the commands of scripts")
+		testkit.Must(t, c.ZRem(ctx, delayedKey, task.Member).Err())
+		if again, err := producer(t, c).Publish(ctx, "again", option("ada")); err != nil || again.Already {
+			t.Errorf("%s: Publish() after the task is gone = %+v, %v; want a new task", name, again, err)
+		}
 	}
 }

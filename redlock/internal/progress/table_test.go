@@ -125,6 +125,9 @@ var repaired = []struct{ name, id string }{
 	{"crowd", "3far/lock/crowd:dead"},
 	{"stranded-clients", "3/lock/stranded"},
 	{"distant-late-node", "3far/try/slow400"},
+	{"slow-redelivery", "queue/busy/client-crash"},
+	{"missing-group", "queue/groups/data:emptied-late"},
+	{"lost-index", "queue/single/data:index-lost"},
 }
 
 func TestProgress_RepairedFaults(t *testing.T) {
