@@ -103,11 +103,7 @@ func (r row) play(w *world, s state) cell {
 	}
 	if r.hot {
 		w.hot = w.cache(r.options...)
-		for range 2 { // a local tier subscribes at the first read, and keeps the second
-			_, _, err := w.hot.Get(w.t.Context(), key)
-			testkit.Must(w.t, err)
-			time.Sleep(10 * time.Millisecond)
-		}
+		w.warmUp(w.hot)
 	}
 	s.inject(w)
 	if r.hot {

@@ -98,7 +98,7 @@ func TestSteadyInvalidation_EveryCallGetsTheValueOfALaterLoad(t *testing.T) {
 func TestFencedLoad_InstanceKeepsListeningForTheNextLoad(t *testing.T) {
 	simulate(t, func(w *world) {
 		admin := w.client()
-		listeners := func() int64 { return admin.Publish(w.t.Context(), "rl:{"+key+"}:n", "X").Val() }
+		listeners := func() int64 { return admin.Publish(w.t.Context(), channel, "X").Val() }
 		w.source.began = func(string) { admin.Del(w.t.Context(), claimKey(key)) }
 		w.get(w.cache(), key)
 		time.Sleep(10 * time.Millisecond)

@@ -40,6 +40,9 @@ const (
 	dataEvicts    = "the data server evicts the claim"
 	dataRestarted = "the data server has restarted empty"
 
+	notificationsLate = "notifications are 200 ms late"
+	notificationsLost = "notifications are lost"
+
 	lockDown       = "most lock servers are down"
 	lockFrozen     = "most lock servers are frozen"
 	lockQuarantine = "the lock servers are in quarantine"
@@ -60,6 +63,8 @@ var states = []state{
 	{name: dataReadOnly, real: true, inject: func(w *world) { w.configure("min-replicas-to-write", "1", "0") }},
 	{name: dataEvicts, inject: (*world).evictFirstClaims},
 	{name: dataRestarted, inject: (*world).restartData},
+	{name: notificationsLate, inject: func(w *world) { w.delayNotifications(maxDelay) }},
+	{name: notificationsLost, inject: func(w *world) { w.fake.LoseAnnouncements(1) }},
 	{name: lockDown, inject: (*world).killLocks},
 	{name: lockFrozen, inject: (*world).freezeLocks},
 	{name: lockQuarantine, inject: (*world).restartLocks},
@@ -72,6 +77,7 @@ var (
 	sourceErrs = []string{sourceFails, sourcePartial}
 	dataHangs  = []string{dataFrozen, dataVanished}
 	noWrites   = []string{dataFull, dataReadOnly}
+	unnotified = []string{notificationsLate, notificationsLost}
 )
 
 // The warnings, by a part of their text.
@@ -111,6 +117,7 @@ var rows = []row{
 			in(cell{"new", 2, 100, notCached}, dataRefuses, dataFull, dataReadOnly),
 			in(cell{"new", 2, 400, notCached}, dataHangs...),
 			in(cell{"new", 2, 300, quiet}, dataEvicts),
+			in(cell{"new", 1, 300, quiet}, unnotified...),
 			in(cell{"new", 1, 100, claimDecides}, lockDown),
 			in(cell{"new", 1, 600, claimDecides}, lockFrozen),
 			in(cell{"new", 2, 200, cannotDecode}, undecodable),
@@ -125,6 +132,7 @@ var rows = []row{
 			in(cell{"new", 2, 100, notCached}, dataRefuses, dataFull, dataReadOnly),
 			in(cell{"new", 2, 400, notCached}, dataHangs...),
 			in(cell{"new", 2, 300, quiet}, dataEvicts),
+			in(cell{"new", 1, 300, quiet}, unnotified...),
 			in(cell{"new", 1, 100, claimDecides}, lockDown),
 			in(cell{"new", 1, 600, claimDecides}, lockFrozen),
 			in(cell{"new", 2, 200, cannotDecode}, undecodable),
@@ -139,6 +147,7 @@ var rows = []row{
 			in(cell{"ErrUnavailable", 0, 0, dataFails}, dataRefuses, dataFull, dataReadOnly),
 			in(cell{"ErrUnavailable", 0, 300, dataFails}, dataHangs...),
 			in(cell{"new", 2, 300, quiet}, dataEvicts),
+			in(cell{"new", 1, 300, quiet}, unnotified...),
 			in(cell{"new", 1, 100, claimDecides}, lockDown),
 			in(cell{"new", 1, 600, claimDecides}, lockFrozen),
 			in(cell{"new", 2, 200, cannotDecode}, undecodable),
@@ -153,6 +162,7 @@ var rows = []row{
 			in(cell{"ErrUnavailable", 0, 0, dataFails}, dataRefuses, dataFull, dataReadOnly),
 			in(cell{"ErrUnavailable", 0, 300, dataFails}, dataHangs...),
 			in(cell{"new", 2, 300, quiet}, dataEvicts),
+			in(cell{"new", 1, 300, quiet}, unnotified...),
 			in(cell{"ErrUnavailable", 0, 0, noQuorum}, lockDown),
 			in(cell{"ErrUnavailable", 0, 500, noQuorum}, lockFrozen),
 			in(cell{"ErrUnavailable", 0, 0, quiet}, lockQuarantine), // the Locker logs a quarantine
@@ -169,6 +179,7 @@ var rows = []row{
 			in(cell{"2 values", 4, 100, notCached}, dataRefuses, dataFull, dataReadOnly),
 			in(cell{"2 values", 4, 400, notCached}, dataHangs...),
 			in(cell{"2 values", 4, 400, quiet}, dataEvicts),
+			in(cell{"2 values", 2, 300, quiet}, unnotified...),
 			in(cell{"2 values", 2, 100, claimDecides}, lockDown),
 			in(cell{"2 values", 2, 600, claimDecides}, lockFrozen),
 			in(cell{"2 values", 4, 300, cannotDecode}, undecodable),
@@ -216,6 +227,7 @@ var rows = []row{
 			in(cell{"ErrUnavailable, then old", 0, 0, notCached}, dataRefuses, dataFull, dataReadOnly),
 			in(cell{"ErrUnavailable, then old", 0, 300, notCached}, dataHangs...),
 			in(cell{"new, then new", 3, 500, quiet}, dataEvicts),
+			in(cell{"new, then new", 2, 400, quiet}, unnotified...),
 			in(cell{"new, then new", 2, 200, claimDecides}, lockDown),
 			in(cell{"new, then new", 2, 1300, claimDecides}, lockFrozen),
 			in(cell{"new, then new", 2, 200, cannotDecode}, undecodable),
@@ -246,6 +258,7 @@ var rows = []row{
 			in(cell{"UNAVAILABLE", 0, 300, quiet}, dataFrozen),
 			in(cell{"TIMEOUT", 0, 300, quiet}, dataVanished),
 			in(cell{"UNAVAILABLE", 0, 0, notCached}, noWrites...),
+			in(cell{"OK / new", 1, 300, quiet}, notificationsLost),
 			in(cell{"OK / new", 1, 100, claimDecides}, lockDown),
 			in(cell{"OK / new", 1, 200, claimDecides}, lockFrozen),
 			in(cell{"OK / new", 1, 100, cannotDecode}, undecodable),
@@ -262,6 +275,7 @@ var rows = []row{
 			in(cell{"OOM", 0, 0, notCached}, dataFull),
 			in(cell{"NOREPLICAS", 0, 0, notCached}, dataReadOnly),
 			in(cell{"FENCED / OK", 2, 300, quiet}, dataEvicts),
+			in(cell{"OK / new", 1, 300, quiet}, notificationsLost),
 			in(cell{"NOQUORUM", 0, 0, claimDecides}, lockDown),
 			in(cell{"NOQUORUM", 0, 100, claimDecides}, lockFrozen),
 			in(cell{"TRYAGAIN", 0, 0, quiet}, lockQuarantine),

@@ -5,9 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -28,6 +30,7 @@ import (
 
 const (
 	key     = "k"
+	channel = "rl:{" + key + "}:n"
 	forever = 24 * time.Hour
 	// realPatience replaces the timeouts and deadlines on a real server, where no state involves a timeout.
 	realPatience = 20 * time.Second
@@ -45,10 +48,15 @@ type world struct {
 	// timeout is the timeout of the clients, and deadline that of the callers.
 	timeout, deadline time.Duration
 
-	fake  *fakeredis.Server // nil if the data server is real
-	link  *fakeredis.Link
-	addr  string // of a real data server
-	locks []*memnode.Node
+	fake *fakeredis.Server // nil if the data server is real
+	// link carries the commands, and pubsubLink the subscriptions of the caches. mu guards changes of pubsubLink.
+	link, pubsubLink *fakeredis.Link
+	// pubsubDials counts the connections on pubsubLink.
+	pubsubDials atomic.Int64
+	addr        string // of a real data server
+	locks       []*memnode.Node
+	// hasHash makes the lock nodes of each new Locker refuse the key unlockable.
+	hasHash bool
 	// ownLocks gives each new Locker lock nodes of its own.
 	ownLocks bool
 	// spoiled keeps new caches from decoding any value.
@@ -74,8 +82,10 @@ func simulate(t *testing.T, test func(*world)) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 300*time.Millisecond, 2*time.Second)
 		w.fake = fakeredis.New(0, w.clock, fakeredis.Config{})
-		w.link = w.fake.Link(0)
-		w.link.SetWeather(network.Weather{Least: 100 * time.Microsecond, Most: 100 * time.Microsecond})
+		w.link, w.pubsubLink = w.fake.Link(0), w.fake.Link(1)
+		w.eachLink(func(l *fakeredis.Link) {
+			l.SetWeather(network.Weather{Least: 100 * time.Microsecond, Most: 100 * time.Microsecond})
+		})
 		t.Cleanup(func() {
 			testkit.Must(t, w.fake.Close())
 			time.Sleep(10 * time.Second) // go-redis dials in the background
@@ -99,12 +109,33 @@ func (w *world) newLockNodes() (nodes []*memnode.Node) {
 	return nodes
 }
 
-// client returns a client with the options that the guide recommends.
+func (w *world) eachLink(f func(*fakeredis.Link)) {
+	f(w.link)
+	f(w.pubsubLink)
+}
+
 func (w *world) client() *redis.Client {
-	o := &redis.Options{Addr: w.addr}
-	if w.fake != nil {
-		o = w.link.Options()
+	if w.fake == nil {
+		return w.connect(&redis.Options{Addr: w.addr})
 	}
+	return w.connect(w.link.Options())
+}
+
+// pubsubOptions returns options with which each new connection uses the current pubsubLink.
+func (w *world) pubsubOptions() *redis.Options {
+	o := w.link.Options()
+	o.Dialer = func(ctx context.Context, _, _ string) (net.Conn, error) {
+		w.pubsubDials.Add(1)
+		w.mu.Lock()
+		link := w.pubsubLink
+		w.mu.Unlock()
+		return link.Dial(ctx)
+	}
+	return o
+}
+
+// connect returns a client with the options that the guide recommends.
+func (w *world) connect(o *redis.Options) *redis.Client {
 	o.ReadTimeout, o.DialTimeout, o.ContextTimeoutEnabled = w.timeout, w.timeout, true
 	o.MaxRetries, o.DialerRetries, o.PipelinePoolSize = -1, 1, -1
 	client := redis.NewClient(o)
@@ -119,7 +150,11 @@ func (w *world) locker() *redlock.Locker {
 	}
 	var nodes []quorum.Node
 	for _, node := range locks {
-		nodes = append(nodes, node.Connect())
+		var conn quorum.Node = node.Connect()
+		if w.hasHash {
+			conn = nodeWithHash{conn}
+		}
+		nodes = append(nodes, conn)
 	}
 	l, err := redlock.NewWithNodes(nodes, redlock.WithClock(w.clock), redlock.WithHooks(redlock.Hooks{
 		NodeDown: func(redlock.NodeEvent) {}, NodeQuarantined: func(redlock.QuarantinedEvent) {}, Lost: func(redlock.LostEvent) {},
@@ -131,12 +166,19 @@ func (w *world) locker() *redlock.Locker {
 
 // cache returns a new instance. By default it stores strings unchanged, as the gateway does.
 func (w *world) cache(opts ...stampede.Option) *stampede.Cache[string] {
+	if w.fake == nil {
+		return w.cacheOn(w.client(), opts...)
+	}
+	return w.cacheOn(splitClient{w.client(), w.connect(w.pubsubOptions())}, opts...)
+}
+
+func (w *world) cacheOn(client redis.UniversalClient, opts ...stampede.Option) *stampede.Cache[string] {
 	codec := stampede.Raw[string]()
 	if w.spoiled {
 		codec = writeOnly{codec}
 	}
 	own := []stampede.Option{stampede.WithClock(w.clock), stampede.WithLogger(w.log.logger()), stampede.WithCodec(codec)}
-	c, err := stampede.New[string](w.client(), w.locker(), slices.Concat(own, w.options, opts)...)
+	c, err := stampede.New[string](client, w.locker(), slices.Concat(own, w.options, opts)...)
 	testkit.Must(w.t, err)
 	w.t.Cleanup(func() { _ = c.Close() })
 	return c
@@ -190,8 +232,28 @@ func (w *world) freezeData() {
 }
 
 func (w *world) cutData() {
-	w.link.Hold(faultproxy.Both)
-	w.heal = func() { w.link.Release(faultproxy.Both) }
+	w.eachLink(func(l *fakeredis.Link) { l.Hold(faultproxy.Both) })
+	w.heal = func() { w.eachLink(func(l *fakeredis.Link) { l.Release(faultproxy.Both) }) }
+}
+
+// maxDelay is the longest delay of notifications in the tests.
+const maxDelay = 200 * time.Millisecond
+
+// delayNotifications delays everything that the server sends on Pub/Sub connections from now on.
+func (w *world) delayNotifications(d time.Duration) { w.pubsubLink.Delay(faultproxy.ToClient, d, 0) }
+
+// refuse makes the data server reply with an error to the commands that match.
+func (w *world) refuse(reply string, matches func(fakeredis.Command) bool) {
+	w.fake.Refuse(func(c fakeredis.Command) string {
+		if matches(c) {
+			return reply
+		}
+		return ""
+	})
+}
+
+func (w *world) denyPublish() {
+	w.refuse("NOPERM no permissions to access a channel", func(c fakeredis.Command) bool { return c.Name == "publish" })
 }
 
 func (w *world) restartData() {
