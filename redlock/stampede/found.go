@@ -60,16 +60,16 @@ func (c *Cache[V]) lookUpMany(ctx context.Context, tasks []task[V]) []foundValue
 	var (
 		local   = c.local.usedBy(ctx)
 		found   = make([]foundValue[V], len(tasks))
-		unread  = make([]names, 0, len(tasks))
+		unread  = make([]string, 0, len(tasks))
 		tickets = make([]memory.Ticket[localValue[V]], 0, len(tasks))
 	)
 	for i := range tasks {
 		t := &tasks[i]
 		if found[i] = local.find(t.by, t.key, &t.settings); !found[i].local {
-			unread, tickets = append(unread, t.names), append(tickets, local.beginRead(t.key))
+			unread, tickets = append(unread, t.names.value), append(tickets, local.beginRead(t.key))
 		}
 	}
-	records, errs := c.data.readMany(ctx, unread)
+	records, errs := c.data.reader.readMany(ctx, unread)
 	next := 0
 	for i, t := range tasks {
 		if !found[i].local {
@@ -85,7 +85,7 @@ func (c *Cache[V]) read(ctx context.Context, t task[V]) foundValue[V] {
 	if err := c.skipsData(t); err != nil {
 		return foundValue[V]{err: err}
 	}
-	r, err := c.reader.read(ctx, t.names)
+	r, err := c.reader.read(ctx, t.names.value)
 	return c.classify(t, r, err)
 }
 

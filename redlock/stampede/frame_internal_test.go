@@ -9,13 +9,16 @@ import (
 	"pgregory.net/rapid"
 )
 
+// longestTTL is the longest TTL that a Cache accepts.
+const longestTTL = 10 * 365 * 24 * time.Hour
+
 func TestStoredValueFrame_IsUnchangedByEncodeAndDecode(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		f := frame{
 			absent:  rapid.Bool().Draw(t, "absent"),
 			mark:    rapid.Uint64().Draw(t, "mark"),
-			fresh:   time.Duration(rapid.Int64Range(0, int64(MaxTTL/time.Millisecond)).Draw(t, "fresh")) * time.Millisecond,
-			hard:    time.Duration(rapid.Int64Range(0, int64(3*MaxTTL/time.Millisecond)).Draw(t, "hard")) * time.Millisecond,
+			fresh:   time.Duration(rapid.Int64Range(0, int64(longestTTL/time.Millisecond)).Draw(t, "fresh")) * time.Millisecond,
+			hard:    time.Duration(rapid.Int64Range(0, int64(3*longestTTL/time.Millisecond)).Draw(t, "hard")) * time.Millisecond,
 			delta:   time.Duration(rapid.Int64Range(0, int64(time.Hour/time.Microsecond)).Draw(t, "delta")) * time.Microsecond,
 			payload: rapid.SliceOfN(rapid.Byte(), 0, 100).Draw(t, "payload"),
 		}

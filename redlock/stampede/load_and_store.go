@@ -107,7 +107,7 @@ const anyMark = "*"
 // isGone reports whether the value with the given mark is certainly no longer stored. Refresh needs to know that about a
 // load that has lost its claim: Put and Invalidate remove the old value with the claim, but an eviction does not.
 func (c *Cache[V]) isGone(ctx context.Context, t task[V], mark string) bool {
-	r, err := c.data.read(context.WithoutCancel(ctx), t.names)
+	r, err := c.data.reader.read(context.WithoutCancel(ctx), t.names.value)
 	t.by.reportError(t.key, "read", err)
 	return err == nil && (r.blob == nil || mark != anyMark && markOf(r.blob) != mark)
 }

@@ -187,15 +187,3 @@ func (l *localTier[V]) close() {
 		l.copies.Close()
 	}
 }
-
-// notify tells a watcher about a message, unless the message says that the stored value is still the same.
-func notify(w memory.Watcher, m message) {
-	switch m.kind {
-	case msgBegan, msgFailed:
-	case msgValue:
-		f, _ := decodeFrame(m.body) // after an error the mark is 0, which stands for any write
-		w.Changed(f.mark)
-	default:
-		w.Changed(0)
-	}
-}

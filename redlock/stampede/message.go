@@ -18,8 +18,6 @@ import (
 type message struct {
 	kind byte
 	body []byte
-	// began is when this process heard that the load of a msgFenced began, or 0 if it did not. It is not sent.
-	began seq
 }
 
 const (

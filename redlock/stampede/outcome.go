@@ -1,18 +1,6 @@
 package stampede
 
-import (
-	"sync/atomic"
-
-	"github.com/quorumlock/quorumlock/clock"
-)
-
-// A seq is a moment in the life of a Cache. It orders calls, loads and changes without a clock. 0 means none.
-type seq uint64
-
-// A sequence hands out increasing moments.
-type sequence struct{ last atomic.Uint64 }
-
-func (s *sequence) next() seq { return seq(s.last.Add(1)) }
+import "github.com/quorumlock/quorumlock/clock"
 
 // An outcome is the result of a call. The callers of a flight share it. The zero outcome means that there is no result yet.
 type outcome[V any] struct {

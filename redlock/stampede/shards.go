@@ -7,6 +7,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/redlock/internal/layer"
 	"github.com/quorumlock/quorumlock/redlock/internal/redisscript"
 )
@@ -16,6 +17,13 @@ type shards struct {
 	client  redis.UniversalClient
 	breaker *breaker
 }
+
+func newShards(client redis.UniversalClient, clk clock.Clock) shards {
+	return shards{client, newBreaker(clk)}
+}
+
+// close ends the probes and waits for them. Afterwards no shard is skipped.
+func (s shards) close() { s.breaker.close() }
 
 // probeTimeout is how long a shard may take to reply to a probe, if the client observes the deadlines of contexts.
 const probeTimeout = time.Second
@@ -55,15 +63,15 @@ func (s shards) observe(ctx context.Context, key string, err error) {
 }
 
 // observeAll is observe for a round trip with several keys. It counts at most one failure for each shard.
-func (s shards) observeAll(ctx context.Context, all []names, errs []error) {
+func (s shards) observeAll(ctx context.Context, keys []string, errs []error) {
 	seen := make(map[string]bool)
-	for i, n := range all {
+	for i, key := range keys {
 		if !isNoReply(errs[i]) && !s.breaker.troubled.Load() {
 			continue
 		}
-		if shard := s.of(n.value); !seen[shard] {
+		if shard := s.of(key); !seen[shard] {
 			seen[shard] = true
-			s.observe(ctx, n.value, errs[i])
+			s.observe(ctx, key, errs[i])
 		}
 	}
 }

@@ -56,7 +56,14 @@ type listener struct {
 	subscriber *subscriber
 	channel    string
 	topic      *topic
-	messages   chan message // holds the latest message that was not read
+	messages   chan delivery // holds the latest message that was not read
+}
+
+// A delivery is a message as a listener receives it.
+type delivery struct {
+	message message
+	// began is when this process heard that the load of a msgFenced began, or 0 if it did not.
+	began seq
 }
 
 func newSubscriber(client redis.UniversalClient, clk clock.Clock, order *sequence) *subscriber {
@@ -85,7 +92,7 @@ func (s *subscriber) listen(channel string) *listener {
 	if t.listeners == nil {
 		t.listeners, t.began = make(map[*listener]struct{}), make(map[string]seq)
 	}
-	l := &listener{subscriber: s, channel: channel, topic: t, messages: make(chan message, 1)}
+	l := &listener{subscriber: s, channel: channel, topic: t, messages: make(chan delivery, 1)}
 	t.listeners[l] = struct{}{}
 	s.wakeSender() // at once, because a caller waits for the confirmation
 	return l
@@ -220,6 +227,7 @@ func (s *subscriber) deliver(channel string, m message) {
 	if len(t.listeners) == 0 {
 		return
 	}
+	d := delivery{message: m}
 	switch m.kind {
 	case msgBegan:
 		if len(t.began) >= maxBegan {
@@ -228,11 +236,23 @@ func (s *subscriber) deliver(channel string, m message) {
 		t.began[string(m.body)] = s.sequence.next()
 		return
 	case msgFenced:
-		m.began = t.began[markOf(m.body)]
+		d.began = t.began[markOf(m.body)]
 		delete(t.began, markOf(m.body))
 	}
 	for l := range t.listeners {
-		l.deliver(m)
+		l.deliver(d)
+	}
+}
+
+// notify tells a watcher about a message, unless the message says that the stored value is still the same.
+func notify(w memory.Watcher, m message) {
+	switch m.kind {
+	case msgBegan, msgFailed:
+	case msgValue:
+		f, _ := decodeFrame(m.body) // after an error the mark is 0, which stands for any write
+		w.Changed(f.mark)
+	default:
+		w.Changed(0)
 	}
 }
 
@@ -240,15 +260,15 @@ func (s *subscriber) deliver(channel string, m message) {
 const maxBegan = 64
 
 // deliver replaces the message that the listener has not read yet. The caller holds subscriber.mu.
-func (l *listener) deliver(m message) {
+func (l *listener) deliver(d delivery) {
 	select {
 	case unread := <-l.messages:
-		if unread.began != 0 && m.kind == msgInvalidated { // an invalidation does not concern the calls that may use this value
-			m = unread
+		if unread.began != 0 && d.message.kind == msgInvalidated { // an invalidation does not concern the calls that may use this value
+			d = unread
 		}
 	default:
 	}
-	l.messages <- m // never blocks: the buffer was just emptied, and only one goroutine sends
+	l.messages <- d // never blocks: the buffer was just emptied, and only one goroutine sends
 }
 
 // close stops the goroutines and waits for them. Further calls of close also wait.

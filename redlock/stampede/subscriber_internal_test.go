@@ -116,8 +116,8 @@ func TestSubscriber_ResubscribesAfterDisconnect(t *testing.T) {
 		l.awaitConfirmed(t.Context(), 10*time.Second)
 		testkit.Must(t, client.Publish(t.Context(), "a", "Xhello").Err())
 		select {
-		case m := <-l.messages:
-			if m.kind != msgInvalidated || string(m.body) != "hello" {
+		case d := <-l.messages:
+			if m := d.message; m.kind != msgInvalidated || string(m.body) != "hello" {
 				t.Errorf("round %d: got message %c%s", round, m.kind, m.body)
 			}
 		case <-time.After(10 * time.Second):

@@ -70,7 +70,7 @@ func (w *waiter[V]) poll(ctx context.Context, slept bool) (out outcome[V], claim
 	}
 	r, err := record{}, c.skipsData(t)
 	if err == nil {
-		r, err = c.data.readChanged(ctx, t.names, w.seen)
+		r, claimTTL, err = c.data.readChanged(ctx, t.names, w.seen)
 	}
 	if err != nil && ctx.Err() == nil {
 		return c.dataFailed(t, "read", err), 0
@@ -80,7 +80,7 @@ func (w *waiter[V]) poll(ctx context.Context, slept bool) (out outcome[V], claim
 	if out = t.outcomeOf(f, sent); out.known() && slept && !w.announced {
 		w.listener.foundByPolling()
 	}
-	return out, r.claimTTL
+	return out, claimTTL
 }
 
 // maxPollGap returns the longest time between two polls of a process that has not stalled.
@@ -111,22 +111,22 @@ func (w *waiter[V]) sleep(ctx context.Context, d time.Duration) outcome[V] {
 		return outcome[V]{}
 	case <-ctx.Done():
 		return outcome[V]{err: context.Cause(ctx)}
-	case m := <-w.listener.messages:
+	case d := <-w.listener.messages:
 		w.announced = true
-		return w.handleMessage(ctx, m)
+		return w.handleMessage(ctx, d)
 	}
 }
 
 // handleMessage returns the result that a message carries, or the zero outcome if the waiter has to read the key again.
-func (w *waiter[V]) handleMessage(ctx context.Context, m message) outcome[V] {
-	t := w.task
+func (w *waiter[V]) handleMessage(ctx context.Context, d delivery) outcome[V] {
+	t, m := w.task, d.message
 	switch {
 	case m.kind == msgFenced:
-		if m.began == 0 || t.flight == nil || t.settings.onFenced == Reread || t.force && !w.cache.isGone(ctx, t, anyMark) {
+		if d.began == 0 || t.flight == nil || t.settings.onFenced == Reread || t.force && !w.cache.isGone(ctx, t, anyMark) {
 			break
 		}
 		out := w.decode(m)
-		out.asOf, out.fenced = m.began, out.known()
+		out.asOf, out.fenced = d.began, out.known()
 		return out
 	case t.force:
 	case m.kind == msgFailed:

@@ -6,7 +6,7 @@ import "testing"
 func TestFencedAnnouncement_ServesOnlyCallsFromBeforeItsLoad(t *testing.T) {
 	c := newUnreachableCache(t)
 	w := waiter[string]{cache: c, task: task[string]{key: "k", flight: &flight[string]{}}}
-	m := valueMessage(msgFenced, frame{payload: []byte(`"v"`)}.encode(), 0)
+	m := delivery{message: valueMessage(msgFenced, frame{payload: []byte(`"v"`)}.encode(), 0)}
 	if out := w.handleMessage(t.Context(), m); out.known() {
 		t.Errorf("outcome %+v, want none for a load whose start was not heard", out)
 	}

@@ -3,9 +3,12 @@ package spec_test
 import (
 	"context"
 	"fmt"
+	"strings"
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/faultproxy"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
@@ -186,4 +189,36 @@ func TestShortOutage_LeavesNoClaimBehind(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A hangingReads hook holds the reads of the key "large" until released is closed.
+type hangingReads struct {
+	noHooks
+	released chan struct{}
+}
+
+func (h hangingReads) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return func(ctx context.Context, cmds []redis.Cmder) error {
+		if strings.Contains(cmds[0].String(), "large") {
+			<-h.released
+		}
+		return next(ctx, cmds)
+	}
+}
+
+func TestSlowReads_DoNotDelayTheCommandsOfLoads(t *testing.T) {
+	simulate(t, func(w *world) {
+		hook, client := hangingReads{released: make(chan struct{})}, w.client()
+		client.AddHook(hook)
+		defer close(hook.released)
+		c := w.cacheOn(client)
+		for range 20 {
+			go func() { _, _, _ = c.Get(w.t.Context(), "large") }()
+			time.Sleep(time.Millisecond)
+		}
+		w.source.takes, w.deadline = 8*time.Second, time.Minute // longer than the TTL of the claim
+		if got := w.get(c, key) + ", then " + w.stored(); got != "new, then new" {
+			t.Errorf("got %s, want new, then new", got)
+		}
+	})
 }

@@ -16,10 +16,6 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/clock"
-	"github.com/quorumlock/quorumlock/quorum"
-	"github.com/quorumlock/quorumlock/quorum/memnode"
-	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
-	"github.com/quorumlock/quorumlock/redlock"
 )
 
 // A fakeServer is a go-redis hook that acts as the data server. Every key has the same value. A pipeline reads the value
@@ -41,7 +37,7 @@ func (*fakeServer) ProcessHook(next redis.ProcessHook) redis.ProcessHook { retur
 func (h *fakeServer) ProcessPipelineHook(redis.ProcessPipelineHook) redis.ProcessPipelineHook {
 	return func(ctx context.Context, cmds []redis.Cmder) error {
 		h.mu.Lock()
-		blob := frame{fresh: time.Hour, hard: time.Hour, payload: []byte(h.value)}.encode()
+		value := h.value
 		trip := heldTrip{len(cmds), make(chan error, 1)}
 		h.held = append(h.held, trip)
 		h.mu.Unlock()
@@ -56,7 +52,7 @@ func (h *fakeServer) ProcessPipelineHook(redis.ProcessPipelineHook) redis.Proces
 		for _, cmd := range cmds {
 			switch cmd := cmd.(type) {
 			case *redis.StringCmd:
-				cmd.SetVal(string(blob))
+				cmd.SetVal(value)
 			case *redis.DurationCmd:
 				cmd.SetVal(time.Hour)
 			}
@@ -106,35 +102,38 @@ func noDial(context.Context, string, string) (net.Conn, error) {
 	return nil, errors.New("this test has no network")
 }
 
-func rawCache(t *testing.T, client redis.UniversalClient) *Cache[[]byte] {
+func sharedReaderOn(t *testing.T, client redis.UniversalClient) *sharedReader {
 	t.Helper()
-	locker, err := redlock.NewWithNodes([]quorum.Node{memnode.New("a", clock.Process())}, redlock.WithClock(clock.Process()))
-	testkit.Must(t, err)
-	c, err := New[[]byte](client, locker, WithCodec(Raw[[]byte]()), WithClock(clock.Process()))
-	testkit.Must(t, err)
-	t.Cleanup(func() { c.Close(); locker.Close(); client.Close() })
-	return c
+	s := newShards(client, clock.Process())
+	r := newSharedReader(newReader(s))
+	t.Cleanup(func() { s.close(); r.close(); client.Close() })
+	return r
 }
 
-// withFakeServer runs test in a synctest bubble, with a Cache whose data server has the value "old".
-func withFakeServer(t *testing.T, test func(*testing.T, *Cache[[]byte], *fakeServer)) {
+// withFakeServer runs test in a synctest bubble, with a reader whose data server has the value "old".
+func withFakeServer(t *testing.T, test func(*testing.T, *sharedReader, *fakeServer)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		// The address is never dialed. It is numeric because go-redis looks up host names, which a bubble does not allow.
 		node, client := &fakeServer{value: "old"}, redis.NewClient(&redis.Options{Addr: "127.0.0.1:0", Dialer: noDial})
 		client.AddHook(node)
-		c := rawCache(t, client)
+		r := sharedReaderOn(t, client)
 		defer node.replyToAll(nil)
-		test(t, c, node)
+		test(t, r, node)
 	})
 }
 
-// startGet calls Get in a goroutine, and returns once the call has blocked or returned.
-func startGet(ctx context.Context, c *Cache[[]byte], key string) <-chan result[[]byte] {
-	got := make(chan result[[]byte], 1)
+type readResult struct {
+	value []byte
+	err   error
+}
+
+// startRead reads a key in a goroutine, and returns once the call has blocked or returned.
+func startRead(ctx context.Context, r *sharedReader, key string) <-chan readResult {
+	got := make(chan readResult, 1)
 	go func() {
-		entry, _, err := c.Get(ctx, key)
-		got <- result[[]byte]{entry.Value, err}
+		rec, err := r.read(ctx, key)
+		got <- readResult{rec.blob, err}
 	}()
 	synctest.Wait()
 	return got
@@ -142,26 +141,26 @@ func startGet(ctx context.Context, c *Cache[[]byte], key string) <-chan result[[
 
 // occupySenders starts enough reads of the key "k" that the next read has to wait in the queue: one read that its caller
 // sends directly, and one shared read for each of the maxSenders goroutines that send pipelines.
-func occupySenders(ctx context.Context, c *Cache[[]byte]) {
+func occupySenders(ctx context.Context, r *sharedReader) {
 	for range 1 + maxSenders {
-		startGet(ctx, c, "k")
+		startRead(ctx, r, "k")
 	}
 }
 
-func wantValue(t *testing.T, got <-chan result[[]byte], want string) []byte {
+func wantValue(t *testing.T, got <-chan readResult, want string) []byte {
 	t.Helper()
-	r := <-got
-	if r.err != nil || string(r.value) != want {
-		t.Fatalf("Get = %q, %v, want %q", r.value, r.err, want)
+	res := <-got
+	if res.err != nil || string(res.value) != want {
+		t.Fatalf("Read = %q, %v, want %q", res.value, res.err, want)
 	}
-	return r.value
+	return res.value
 }
 
-func TestGet_DoesNotShareReadThatWasAlreadySent(t *testing.T) {
-	withFakeServer(t, func(t *testing.T, c *Cache[[]byte], node *fakeServer) {
-		direct, shared := startGet(t.Context(), c, "k"), startGet(t.Context(), c, "k")
+func TestRead_DoesNotShareReadThatWasAlreadySent(t *testing.T) {
+	withFakeServer(t, func(t *testing.T, r *sharedReader, node *fakeServer) {
+		direct, shared := startRead(t.Context(), r, "k"), startRead(t.Context(), r, "k")
 		node.set("new")
-		later := startGet(t.Context(), c, "k")
+		later := startRead(t.Context(), r, "k")
 		node.replyToAll(nil)
 		wantValue(t, direct, "old")
 		wantValue(t, shared, "old")
@@ -172,14 +171,14 @@ func TestGet_DoesNotShareReadThatWasAlreadySent(t *testing.T) {
 func TestSharedRead_CallersOfHotKeyStayTogether(t *testing.T) {
 	// With one processor, the order of the goroutines does not depend on the load of the machine.
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
-	withFakeServer(t, func(t *testing.T, c *Cache[[]byte], node *fakeServer) {
+	withFakeServer(t, func(t *testing.T, r *sharedReader, node *fakeServer) {
 		const callers, rounds = 16, 300
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		for range callers {
 			go func() {
 				for ctx.Err() == nil {
-					_, _, _ = c.Get(ctx, "k")
+					_, _ = r.read(ctx, "k")
 				}
 			}()
 		}
@@ -198,7 +197,7 @@ func TestSharedRead_CallersOfHotKeyStayTogether(t *testing.T) {
 
 func TestSharedRead_NobodyReadsDirectlyWhileItsCallersWakeUp(t *testing.T) {
 	for asleep, want := range []readRole{0: readsFirst, 1: startsShared} {
-		r, s := newSharedReader(data{}), &sharedRead{callers: 1 + asleep, done: make(chan struct{})}
+		r, s := newSharedReader(reader{}), &sharedRead{callers: 1 + asleep, done: make(chan struct{})}
 		r.finish("k", s)
 		r.leave("k", s)
 		if got, _ := r.assignRole("k"); got != want {
@@ -208,11 +207,11 @@ func TestSharedRead_NobodyReadsDirectlyWhileItsCallersWakeUp(t *testing.T) {
 }
 
 func TestSharedRead_GivesEachCallerItsOwnBytes(t *testing.T) {
-	withFakeServer(t, func(t *testing.T, c *Cache[[]byte], node *fakeServer) {
-		occupySenders(t.Context(), c)
-		var callers []<-chan result[[]byte]
+	withFakeServer(t, func(t *testing.T, r *sharedReader, node *fakeServer) {
+		occupySenders(t.Context(), r)
+		var callers []<-chan readResult
 		for range 10 {
-			callers = append(callers, startGet(t.Context(), c, "k"))
+			callers = append(callers, startRead(t.Context(), r, "k"))
 		}
 		if got, want := node.replyToAll(nil), slices.Repeat([]int{2}, 2+maxSenders); !slices.Equal(got, want) {
 			t.Errorf("commands per round trip: %v, want %v, with one read for the last ten callers", got, want)
@@ -220,17 +219,17 @@ func TestSharedRead_GivesEachCallerItsOwnBytes(t *testing.T) {
 		for _, got := range callers {
 			clear(wantValue(t, got, "old"))
 		}
-		if n := len(c.reader.direct) + len(c.reader.unsent) + len(c.reader.answered); n != 0 {
+		if n := len(r.direct) + len(r.unsent) + len(r.answered); n != 0 {
 			t.Errorf("%d map entries are left", n)
 		}
 	})
 }
 
 func TestSharedRead_SurvivesCancellationOfFirstCaller(t *testing.T) {
-	withFakeServer(t, func(t *testing.T, c *Cache[[]byte], node *fakeServer) {
-		occupySenders(t.Context(), c)
+	withFakeServer(t, func(t *testing.T, r *sharedReader, node *fakeServer) {
+		occupySenders(t.Context(), r)
 		ctx, cancel := context.WithCancelCause(t.Context())
-		first, second, shutdown := startGet(ctx, c, "k"), startGet(t.Context(), c, "k"), errors.New("shutdown")
+		first, second, shutdown := startRead(ctx, r, "k"), startRead(t.Context(), r, "k"), errors.New("shutdown")
 		cancel(shutdown)
 		if err := (<-first).err; !errors.Is(err, context.Canceled) || !errors.Is(err, shutdown) {
 			t.Errorf("the canceled caller got %v, want context.Canceled and its cause", err)
@@ -241,12 +240,12 @@ func TestSharedRead_SurvivesCancellationOfFirstCaller(t *testing.T) {
 }
 
 func TestSharedRead_IsNotStartedWithCanceledContext(t *testing.T) {
-	withFakeServer(t, func(t *testing.T, c *Cache[[]byte], node *fakeServer) {
-		startGet(t.Context(), c, "k")
+	withFakeServer(t, func(t *testing.T, r *sharedReader, node *fakeServer) {
+		startRead(t.Context(), r, "k")
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
-		if err := (<-startGet(ctx, c, "k")).err; !errors.Is(err, context.Canceled) {
-			t.Errorf("Get = %v, want context.Canceled", err)
+		if err := (<-startRead(ctx, r, "k")).err; !errors.Is(err, context.Canceled) {
+			t.Errorf("Read = %v, want context.Canceled", err)
 		}
 		if trips := len(node.replyToAll(nil)); trips != 1 {
 			t.Errorf("%d round trips, want only the first caller's", trips)
@@ -254,16 +253,16 @@ func TestSharedRead_IsNotStartedWithCanceledContext(t *testing.T) {
 	})
 }
 
-func TestGet_SendsItsOwnReadWhenSharedReadsAreStalled(t *testing.T) {
-	withFakeServer(t, func(t *testing.T, c *Cache[[]byte], node *fakeServer) {
-		occupySenders(t.Context(), c)
+func TestRead_SendsItsOwnReadWhenSharedReadsAreStalled(t *testing.T) {
+	withFakeServer(t, func(t *testing.T, r *sharedReader, node *fakeServer) {
+		occupySenders(t.Context(), r)
 		defer node.hang()()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		if err := (<-startGet(ctx, c, "k")).err; !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("Get = %v, want context.DeadlineExceeded", err)
+		if err := (<-startRead(ctx, r, "k")).err; !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("Read = %v, want context.DeadlineExceeded", err)
 		}
-		later := startGet(t.Context(), c, "k")
+		later := startRead(t.Context(), r, "k")
 		if trips := len(node.replyToAll(nil)); trips != 1 {
 			t.Fatalf("%d round trips, want one direct read", trips)
 		}
@@ -272,28 +271,28 @@ func TestGet_SendsItsOwnReadWhenSharedReadsAreStalled(t *testing.T) {
 }
 
 // occupyWithKeys starts reads of as many different keys as it takes to make the read of a further key wait in the queue.
-func occupyWithKeys(ctx context.Context, c *Cache[[]byte]) {
+func occupyWithKeys(ctx context.Context, r *sharedReader) {
 	for i := range maxDirect + maxSenders {
-		startGet(ctx, c, "occupied"+strconv.Itoa(i))
+		startRead(ctx, r, "occupied"+strconv.Itoa(i))
 	}
 }
 
-func TestGet_SharesRoundTripsBetweenKeysUnlessValuesAreLarge(t *testing.T) {
+func TestRead_SharesRoundTripsBetweenKeysUnlessValuesAreLarge(t *testing.T) {
 	const further = 20
 	for name, tc := range map[string]struct{ size, trips int }{
 		"small values": {100, maxDirect + maxSenders + 1},
 		"large values": {minReadSize + 1, maxDirect + maxSenders + further},
 	} {
 		t.Run(name, func(t *testing.T) {
-			withFakeServer(t, func(t *testing.T, c *Cache[[]byte], node *fakeServer) {
+			withFakeServer(t, func(t *testing.T, r *sharedReader, node *fakeServer) {
 				value := strings.Repeat("x", tc.size)
 				node.set(value)
-				startGet(t.Context(), c, "k")
+				startRead(t.Context(), r, "k")
 				node.replyToAll(nil)
-				occupyWithKeys(t.Context(), c)
-				var callers []<-chan result[[]byte]
+				occupyWithKeys(t.Context(), r)
+				var callers []<-chan readResult
 				for i := range further {
-					callers = append(callers, startGet(t.Context(), c, strconv.Itoa(i)))
+					callers = append(callers, startRead(t.Context(), r, strconv.Itoa(i)))
 				}
 				if trips := len(node.replyToAll(nil)); trips != tc.trips {
 					t.Errorf("%d round trips, want %d", trips, tc.trips)
@@ -306,24 +305,24 @@ func TestGet_SharesRoundTripsBetweenKeysUnlessValuesAreLarge(t *testing.T) {
 	}
 }
 
-func TestGet_ReadsOtherKeysDirectlyOnlyWhileSharedReadIsStalled(t *testing.T) {
-	withFakeServer(t, func(t *testing.T, c *Cache[[]byte], node *fakeServer) {
-		occupyWithKeys(t.Context(), c)
+func TestRead_ReadsOtherKeysDirectlyOnlyWhileSharedReadIsStalled(t *testing.T) {
+	withFakeServer(t, func(t *testing.T, r *sharedReader, node *fakeServer) {
+		occupyWithKeys(t.Context(), r)
 		release, began := node.hang(), time.Now()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		if err := (<-startGet(ctx, c, "a")).err; !errors.Is(err, context.DeadlineExceeded) || time.Since(began) != time.Second {
-			t.Errorf("Get = %v after %v, want context.DeadlineExceeded after 1s", err, time.Since(began))
+		if err := (<-startRead(ctx, r, "a")).err; !errors.Is(err, context.DeadlineExceeded) || time.Since(began) != time.Second {
+			t.Errorf("Read = %v after %v, want context.DeadlineExceeded after 1s", err, time.Since(began))
 		}
-		startGet(t.Context(), c, "b")
+		startRead(t.Context(), r, "b")
 		if trips := len(node.replyToAll(nil)); trips != 1 {
 			t.Errorf("%d round trips while the pipeline hangs, want one direct read", trips)
 		}
 		release()
 		node.replyToAll(nil)
-		occupyWithKeys(t.Context(), c)
+		occupyWithKeys(t.Context(), r)
 		defer node.hang()()
-		startGet(t.Context(), c, "b")
+		startRead(t.Context(), r, "b")
 		if trips := len(node.take()); trips != 0 {
 			t.Errorf("%d round trips after the pipeline has recovered, want the read to wait for a sender", trips)
 		}
@@ -331,20 +330,18 @@ func TestGet_ReadsOtherKeysDirectlyOnlyWhileSharedReadIsStalled(t *testing.T) {
 }
 
 func TestSharedRead_QueuedCallersGetServerErrorImmediately(t *testing.T) {
-	withFakeServer(t, func(t *testing.T, c *Cache[[]byte], node *fakeServer) {
-		occupySenders(t.Context(), c)
-		first, second, timeout := startGet(t.Context(), c, "k"), startGet(t.Context(), c, "k"), errors.New("i/o timeout")
+	withFakeServer(t, func(t *testing.T, r *sharedReader, node *fakeServer) {
+		occupySenders(t.Context(), r)
+		first, second, timeout := startRead(t.Context(), r, "k"), startRead(t.Context(), r, "k"), errors.New("i/o timeout")
 		if trips := len(node.replyToAll(timeout)); trips != 1+maxSenders {
 			t.Errorf("%d round trips, want %d: the queued read must not wait for a timeout of its own", trips, 1+maxSenders)
 		}
 		for _, err := range []error{(<-first).err, (<-second).err} {
 			if !errors.Is(err, timeout) {
-				t.Errorf("Get = %v, want the error of the data server", err)
+				t.Errorf("Read = %v, want the error of the data server", err)
 			}
 		}
-		time.Sleep(probeInterval) // the server is skipped until it has replied to a probe
-		node.replyToAll(nil)
-		later := startGet(t.Context(), c, "k")
+		later := startRead(t.Context(), r, "k")
 		node.replyToAll(nil)
 		wantValue(t, later, "old")
 	})
@@ -355,35 +352,24 @@ func TestSharedRead_QueuedCallersGetServerErrorImmediately(t *testing.T) {
 func TestSharedRead_QueuedCallersSurviveOneDeadConnection(t *testing.T) {
 	timeout := errors.New("i/o timeout")
 	for replyAfter, want := range map[time.Duration]error{time.Millisecond: timeout, 900 * time.Millisecond: nil} {
-		withFakeServer(t, func(t *testing.T, c *Cache[[]byte], node *fakeServer) {
-			occupyWithKeys(t.Context(), c)
+		withFakeServer(t, func(t *testing.T, r *sharedReader, node *fakeServer) {
+			occupyWithKeys(t.Context(), r)
 			trips := node.take()
-			startGet(t.Context(), c, "a")
+			startRead(t.Context(), r, "a")
 			time.Sleep(replyAfter)
 			trips[maxDirect].reply <- nil // its sender goes on with "a"
 			time.Sleep(time.Second - replyAfter)
-			queued := startGet(t.Context(), c, "b")
+			queued := startRead(t.Context(), r, "b")
 			trips[maxDirect+1].reply <- timeout
 			node.replyToAll(nil)
 			for _, trip := range trips {
 				trip.reply <- nil
 			}
 			if err := (<-queued).err; !errors.Is(err, want) {
-				t.Errorf("with a reply after %v: Get = %v, want %v", replyAfter, err, want)
+				t.Errorf("with a reply after %v: Read = %v, want %v", replyAfter, err, want)
 			}
 		})
 	}
-}
-
-func TestSharedRead_DoesNotDelayClaimRenewal(t *testing.T) {
-	withFakeServer(t, func(t *testing.T, c *Cache[[]byte], node *fakeServer) {
-		occupySenders(t.Context(), c)
-		defer node.hang()()
-		c.data.renew(t.Context(), namesOf("", "other"), "id", time.Second, func(bool, error) {})
-		if trips := len(node.replyToAll(nil)); trips != 1 {
-			t.Errorf("%d round trips, want the renewal", trips)
-		}
-	})
 }
 
 func TestSharedRead_LimitsValuesPerRoundTripByCountAndSize(t *testing.T) {
@@ -392,12 +378,12 @@ func TestSharedRead_LimitsValuesPerRoundTripByCountAndSize(t *testing.T) {
 		"large values": {size: maxRequestBytes / 2, keys: 8, most: 2},
 	} {
 		t.Run(name, func(t *testing.T) {
-			withFakeServer(t, func(t *testing.T, c *Cache[[]byte], node *fakeServer) {
+			withFakeServer(t, func(t *testing.T, r *sharedReader, node *fakeServer) {
 				node.set(strings.Repeat("x", tc.size))
-				startGet(t.Context(), c, "k")
+				startRead(t.Context(), r, "k")
 				node.replyToAll(nil)
 				for i := range 2 * tc.keys {
-					startGet(t.Context(), c, strconv.Itoa(i/2))
+					startRead(t.Context(), r, strconv.Itoa(i/2))
 				}
 				if most := slices.Max(node.replyToAll(nil)) / 2; most != tc.most {
 					t.Errorf("up to %d values in one round trip, want %d", most, tc.most)
@@ -408,10 +394,10 @@ func TestSharedRead_LimitsValuesPerRoundTripByCountAndSize(t *testing.T) {
 }
 
 func TestSharedRead_CloseWaitsForReadInFlight(t *testing.T) {
-	withFakeServer(t, func(t *testing.T, c *Cache[[]byte], node *fakeServer) {
-		startGet(t.Context(), c, "k")
-		shared, closed := startGet(t.Context(), c, "k"), make(chan struct{})
-		go func() { c.Close(); close(closed) }()
+	withFakeServer(t, func(t *testing.T, r *sharedReader, node *fakeServer) {
+		startRead(t.Context(), r, "k")
+		shared, closed := startRead(t.Context(), r, "k"), make(chan struct{})
+		go func() { r.close(); close(closed) }()
 		if synctest.Wait(); isClosed(closed) {
 			t.Error("Close returned while a shared read was in flight")
 		}
@@ -419,8 +405,8 @@ func TestSharedRead_CloseWaitsForReadInFlight(t *testing.T) {
 		<-closed
 		wantValue(t, shared, "old")
 
-		first, second := startGet(t.Context(), c, "k"), startGet(t.Context(), c, "k")
-		if n := c.reader.pipeline.senders; n != 0 {
+		first, second := startRead(t.Context(), r, "k"), startRead(t.Context(), r, "k")
+		if n := r.pipeline.senders; n != 0 {
 			t.Errorf("calls after Close started %d goroutines", n)
 		}
 		node.replyToAll(nil)
@@ -433,7 +419,7 @@ func TestSharedRead_ReturnsOnCancellationWhileClusterSlotLookupHangs(t *testing.
 	synctest.Test(t, func(t *testing.T) {
 		end := make(chan struct{})
 		defer close(end)
-		c := rawCache(t, redis.NewClusterClient(&redis.ClusterOptions{
+		r := sharedReaderOn(t, redis.NewClusterClient(&redis.ClusterOptions{
 			Dialer: noDial,
 			ClusterSlots: func(ctx context.Context) ([]redis.ClusterSlot, error) {
 				select {
@@ -443,15 +429,15 @@ func TestSharedRead_ReturnsOnCancellationWhileClusterSlotLookupHangs(t *testing.
 				return nil, errors.New("no slot map")
 			},
 		}))
-		startGet(t.Context(), c, "k")
+		startRead(t.Context(), r, "k")
 		ctx, cancel := context.WithCancel(t.Context())
-		shared := startGet(ctx, c, "k")
+		shared := startRead(ctx, r, "k")
 		cancel()
 		if synctest.Wait(); len(shared) == 0 {
-			t.Fatal("Get still waits for the slot map after its context was canceled")
+			t.Fatal("Read still waits for the slot map after its context was canceled")
 		}
 		if err := (<-shared).err; !errors.Is(err, context.Canceled) {
-			t.Errorf("Get = %v, want context.Canceled", err)
+			t.Errorf("Read = %v, want context.Canceled", err)
 		}
 	})
 }

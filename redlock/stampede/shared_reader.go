@@ -24,8 +24,8 @@ import (
 // began, and cannot return a value from before a Put or Invalidate that had returned by then. Retries by go-redis only make
 // the read later.
 type sharedReader struct {
-	data data
-	// pipeline sends the shared reads. It is separate from data.pipeline, so that large replies do not delay the renewal
+	reader reader
+	// pipeline sends the shared reads. It is separate from the pipeline of the loads, so that large replies do not delay the renewal
 	// of claims, and a failed read does not fail queued stores.
 	pipeline *pipeline
 	// lastSize is the size of the last value that was read, in bytes. It is the estimate for the next reply.
@@ -77,11 +77,11 @@ const maxDirect = 8
 // values are much larger than the last value that was read.
 const minReadSize = maxRequestBytes / firstChunkSize
 
-func newSharedReader(d data) *sharedReader {
-	p := newPipeline(d.shards)
+func newSharedReader(r reader) *sharedReader {
+	p := newPipeline(r.shards)
 	p.yields = true
 	return &sharedReader{
-		data:     d,
+		reader:   r,
 		pipeline: p,
 		direct:   make(map[string]bool),
 		unsent:   make(map[string]*sharedRead),
@@ -91,24 +91,24 @@ func newSharedReader(d data) *sharedReader {
 
 // read returns the value of a key and its TTL, as the data server had them at some time during the call. The caller owns the
 // returned bytes.
-func (r *sharedReader) read(ctx context.Context, n names) (record, error) {
+func (r *sharedReader) read(ctx context.Context, key string) (record, error) {
 	if ctx.Err() != nil {
 		return record{}, layer.EndOf(ctx)
 	}
-	role, s := r.assignRole(n.value)
+	role, s := r.assignRole(key)
 	switch role {
 	case readsFirst:
-		defer r.endDirect(n.value)
+		defer r.endDirect(key)
 		fallthrough
 	case readsUnshared:
-		rec, err := r.data.read(ctx, n)
+		rec, err := r.reader.read(ctx, key)
 		r.lastSize.Store(int64(len(rec.blob)))
 		return rec, err
 	case startsShared:
-		r.start(ctx, n.value, s)
+		r.start(ctx, key, s)
 	case joinsShared:
 	}
-	defer r.leave(n.value, s)
+	defer r.leave(key, s)
 	select {
 	case <-s.done:
 		rec := s.record
@@ -168,13 +168,13 @@ func (r *sharedReader) endDirect(key string) {
 func (r *sharedReader) start(ctx context.Context, key string, s *sharedRead) {
 	defer r.starting.Done()
 	var cmds readCommands
-	r.pipeline.enqueue(serverOf(ctx, r.data.client, key), request{
+	r.pipeline.enqueue(serverOf(ctx, r.reader.client, key), request{
 		ctx:  context.WithoutCancel(ctx),
 		key:  key,
 		size: max(int(r.lastSize.Load()), minReadSize),
 		add: func(ctx context.Context, to redis.Pipeliner) {
 			r.seal(key, s)
-			cmds = r.data.addRead(ctx, to, key)
+			cmds = r.reader.addRead(ctx, to, key)
 		},
 		done: func(err error) {
 			if err == nil {
