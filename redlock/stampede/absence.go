@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/quorumlock/quorumlock/redlock/internal/layer"
+	"github.com/quorumlock/quorumlock/redlock/stampede/internal/format"
 )
 
 // This file keeps ErrNotFound, which is a statement about one key, from being applied to other keys.
@@ -28,7 +29,7 @@ func notFound[V any](key string, stated error) outcome[V] {
 // absence returns what to write for a loader's error that matches [ErrNotFound]. The absence is not remembered if the loader
 // has only passed on the error of a Cache, because that error is about the key that the loader requested.
 func absence(s settings, stated error) write {
-	w := write{settings: settings{fresh: s.negative}, frame: frame{absent: true}}
+	w := write{settings: settings{fresh: s.negative}, frame: format.Frame{Absent: true}}
 	if _, passedOn := errors.AsType[absenceError](stated); passedOn {
 		w.settings.fresh = 0
 	}

@@ -14,6 +14,8 @@ import (
 	"github.com/quorumlock/quorumlock/internal/usercode"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/internal/layer"
+	"github.com/quorumlock/quorumlock/redlock/stampede/internal/format"
+	"github.com/quorumlock/quorumlock/redlock/stampede/internal/transport"
 )
 
 // A Claim is the exclusive right to load one key. [Cache.Lock] returns it. The owner must call Set or Fail on every path.
@@ -102,7 +104,7 @@ func (cl *Claim[V]) Key() string { return cl.key }
 
 // Token returns the fencing token of the lease behind the claim, or 0 if there is none; see [Load]. [Cache.PutFor] needs a
 // token, so pass [FailClosed] to [Cache.Lock] if another process is to store the value.
-func (cl *Claim[V]) Token() uint64 { return tokenOf(cl.mark) }
+func (cl *Claim[V]) Token() uint64 { return format.TokenOf(cl.mark) }
 
 // Context returns a context that is canceled when the claim is no longer valid. The cause is [ErrFenced] if another caller
 // has put, invalidated or claimed the key; the cause of the lease's context if the lease was lost;
@@ -180,10 +182,10 @@ func (cl *Claim[V]) Leave() {
 
 // store writes the result of the load and reports whether the data server accepted it.
 func (cl *Claim[V]) store(ctx context.Context, w write) (bool, error) {
-	w.frame.mark, w.frame.delta = cl.mark, cl.cache.cfg.clock.Now().Sub(cl.began)
+	w.frame.Mark, w.frame.Delta = cl.mark, cl.cache.cfg.clock.Now().Sub(cl.began)
 	stored, err := cl.cache.store(context.WithoutCancel(ctx), cl.key, cl.names, cl.id, w)
 	switch {
-	case isNoReply(err):
+	case transport.IsNoReply(err):
 		cl.dropLater()
 	case err != nil:
 		cl.drop(ctx) // otherwise waiters would wait until the claim expires
@@ -197,9 +199,9 @@ func (cl *Claim[V]) store(ctx context.Context, w write) (bool, error) {
 // could. Otherwise each process would need a load of its own while the key is invalidated faster than it loads.
 func (cl *Claim[V]) announceFenced(ctx context.Context, w write) bool {
 	d := cl.cache.data
-	w.frame.mark = cl.mark
-	m := valueMessage(msgFenced, w.frame.encode(), d.database)
-	if w.lossy != nil || m.kind != msgFenced || d.database == unknownDatabase {
+	w.frame.Mark = cl.mark
+	m := format.ValueMessage(format.MsgFenced, w.frame.Encode(), d.database)
+	if w.lossy != nil || m.Kind != format.MsgFenced || d.database == format.UnknownDatabase {
 		return false
 	}
 	return d.announce(context.WithoutCancel(ctx), cl.names, m) == nil
@@ -209,18 +211,18 @@ func (cl *Claim[V]) announceFenced(ctx context.Context, w write) bool {
 // the claim was still valid. If the claim was not, giveUp changes nothing on the data server.
 func (cl *Claim[V]) giveUp(ctx context.Context, reason error, holdOff time.Duration) (bool, error) {
 	text := reason.Error()
-	f := failure{reason: text[:min(len(text), maxErrorText)], database: cl.cache.data.database, holdOff: holdOff}
-	return cl.remove(ctx, holdOff, message{kind: msgFailed, body: []byte(f.String())})
+	f := format.Failure{Reason: text[:min(len(text), format.MaxErrorText)], Database: cl.cache.data.database, HoldOff: holdOff}
+	return cl.remove(ctx, holdOff, format.Message{Kind: format.MsgFailed, Body: []byte(f.String())})
 }
 
 // drop removes a claim that is no longer valid or no longer needed. Waiters are woken without a result.
 func (cl *Claim[V]) drop(ctx context.Context) {
-	_, err := cl.remove(ctx, 0, message{kind: msgInvalidated})
+	_, err := cl.remove(ctx, 0, format.Message{Kind: format.MsgInvalidated})
 	cl.cache.backgroundHooks.reportError(cl.key, "fail", err)
 }
 
 // remove removes the claim, announces m, and reports whether the claim was still valid.
-func (cl *Claim[V]) remove(ctx context.Context, holdOff time.Duration, m message) (bool, error) {
+func (cl *Claim[V]) remove(ctx context.Context, holdOff time.Duration, m format.Message) (bool, error) {
 	valid, err := cl.cache.data.fail(context.WithoutCancel(ctx), cl.names, cl.id, holdOff, m)
 	if err != nil {
 		cl.dropLater()
@@ -241,10 +243,10 @@ func (cl *Claim[V]) dropLater() {
 	go func() {
 		defer c.wg.Done()
 		for left := cl.settings.lockTTL; left > 0 && clock.SleepOn(c.closeCtx, c.cfg.clock, dropInterval, nil) == nil; {
-			if c.data.shards.skips(cl.names.claim) != nil { // a frozen server may write the claim only when it resumes
+			if c.data.shards.Skips(cl.names.claim) != nil { // a frozen server may write the claim only when it resumes
 				continue
 			}
-			if _, err := c.data.fail(c.closeCtx, cl.names, cl.id, 0, message{kind: msgInvalidated}); err == nil {
+			if _, err := c.data.fail(c.closeCtx, cl.names, cl.id, 0, format.Message{Kind: format.MsgInvalidated}); err == nil {
 				return
 			}
 			left -= dropInterval

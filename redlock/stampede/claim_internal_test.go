@@ -8,6 +8,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
+	"github.com/quorumlock/quorumlock/redlock/stampede/internal/format"
 )
 
 // A claim is the key on the data server that names the current loader. Each case sets the stored value, claim and cached
@@ -17,7 +18,7 @@ func TestClaimScript_GrantsLoadUnlessNewerValueCachedErrorOrOtherLoaderExists(t 
 	client := redis.NewClient(&redis.Options{Addr: quorumtest.RedisServer(t).Addr()})
 	t.Cleanup(func() { client.Close() })
 	d, n := newData(client, clock.Process()), namesOf(DefaultPrefix, "k")
-	value := frame{mark: 4, fresh: time.Minute, hard: time.Minute}.encode()
+	value := format.Frame{Mark: 4, Fresh: time.Minute, Hard: time.Minute}.Encode()
 	tests := map[string]struct {
 		value  []byte
 		claim  string
@@ -28,7 +29,7 @@ func TestClaimScript_GrantsLoadUnlessNewerValueCachedErrorOrOtherLoaderExists(t 
 	}{
 		"nothing is stored":                            {want: claimGranted},
 		"a value that was stored meanwhile":            {value: value, want: claimHasValue},
-		"the value that the caller has seen":           {value: value, seen: markOf(value), want: claimGranted},
+		"the value that the caller has seen":           {value: value, seen: format.MarkOf(value), want: claimGranted},
 		"a newer value than the caller has seen":       {value: value, seen: "12345678", want: claimHasValue},
 		"the value that the caller has seen is gone":   {seen: "12345678", want: claimGranted},
 		"a value, and the caller refreshes":            {value: value, seen: "*", want: claimGranted},
@@ -42,8 +43,8 @@ func TestClaimScript_GrantsLoadUnlessNewerValueCachedErrorOrOtherLoaderExists(t 
 		"the caller's claim, as after a lost reply":    {claim: "5-mine", want: claimGranted},
 		"a claim that has yielded":                     {claim: claimID(6, 0), want: claimGranted},
 		"a claim, and the clock was set back":          {claim: "6-ab-5000", want: claimGranted},
-		"a recent failure, and the clock was set back": {failed: failure{reason: "boom", holdOff: time.Second}.String(), want: claimGranted},
-		"a recent failure with a TTL of its own":       {failed: failure{reason: "boom", holdOff: time.Minute}.String(), want: claimLoadFailed},
+		"a recent failure, and the clock was set back": {failed: format.Failure{Reason: "boom", HoldOff: time.Second}.String(), want: claimGranted},
+		"a recent failure with a TTL of its own":       {failed: format.Failure{Reason: "boom", HoldOff: time.Minute}.String(), want: claimLoadFailed},
 	}
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {

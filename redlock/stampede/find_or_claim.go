@@ -10,6 +10,8 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/internal/layer"
 	"github.com/quorumlock/quorumlock/redlock/internal/notice"
+	"github.com/quorumlock/quorumlock/redlock/stampede/internal/format"
+	"github.com/quorumlock/quorumlock/redlock/stampede/internal/transport"
 )
 
 // findOrClaim waits until the call has an outcome, such as a value that another process has stored, or until this process
@@ -69,7 +71,7 @@ func (c *Cache[V]) recentFailure(ctx context.Context, t task[V]) outcome[V] {
 
 // cachedFailure returns the outcome for the text of an error that [WithErrorTTL] has kept.
 func cachedFailure[V any](key, text string) outcome[V] {
-	return outcome[V]{err: &LoadError{Key: key, Err: cachedError(parseFailure(text).reason), Remote: true}}
+	return outcome[V]{err: &LoadError{Key: key, Err: cachedError(format.ParseFailure(text).Reason), Remote: true}}
 }
 
 // tryClaim tries once to get the lock and to claim the key. It returns the claim or an outcome, whose error is
@@ -120,7 +122,7 @@ func (c *Cache[V]) acquire(ctx context.Context, t task[V], first bool) (*redlock
 	if ctx.Err() != nil {
 		return nil, ctx.Err()
 	}
-	if err := c.lockBreaker.skips(lockNodes); err != nil && !t.force {
+	if err := c.lockBreaker.Skips(lockNodes); err != nil && !t.force {
 		return nil, err
 	}
 	if first && t.batch != nil && c.skipsData(t) == nil && c.data.isClaimed(ctx, t.names) {
@@ -135,9 +137,9 @@ func (c *Cache[V]) acquire(ctx context.Context, t task[V], first bool) (*redlock
 	}
 	lease, err := c.tryLock(ctx, t)
 	if isLockOutage(err) && ctx.Err() == nil {
-		c.lockBreaker.failed(lockNodes, err, c.lockProbe(t))
+		c.lockBreaker.Failed(lockNodes, err, c.lockProbe(t))
 	} else if err == nil {
-		c.lockBreaker.replied(lockNodes)
+		c.lockBreaker.Replied(lockNodes)
 	}
 	return lease, err
 }
@@ -149,7 +151,7 @@ func isLockOutage(err error) bool {
 }
 
 // lockProbe returns a probe that acquires and releases the lock of a task. It needs no permission that a load does not need.
-func (c *Cache[V]) lockProbe(t task[V]) probe {
+func (c *Cache[V]) lockProbe(t task[V]) transport.Probe {
 	return func(ctx context.Context) error {
 		lease, err := c.tryLock(ctx, t)
 		if err == nil {
@@ -216,7 +218,7 @@ func (c *Cache[V]) writeClaim(ctx context.Context, t task[V], cl *Claim[V], seen
 		sent := c.cfg.clock.Now()
 		reply, err := c.data.claim(context.WithoutCancel(ctx), t.names, cl.id, cl.mark, seen, t.settings.lockTTL)
 		if err != nil {
-			if isNoReply(err) {
+			if transport.IsNoReply(err) {
 				cl.dropLater()
 			}
 			return c.dataFailed(t, "claim", err), false
@@ -246,6 +248,6 @@ func (t task[V]) outcomeOf(f foundValue[V], sent clock.Instant) outcome[V] {
 	}
 	f.entry.Source = Waited
 	out := f.outcome(t.key)
-	out.usableUntil = usableUntil(sent, f.frame.fresh-f.entry.Age)
+	out.usableUntil = usableUntil(sent, f.frame.Fresh-f.entry.Age)
 	return out
 }

@@ -1,6 +1,10 @@
 package stampede
 
-import "context"
+import (
+	"context"
+
+	"github.com/quorumlock/quorumlock/redlock/stampede/internal/transport"
+)
 
 // A flight finds or loads the value of one key for all callers of this process (single-flight). It runs in its own
 // goroutine.
@@ -18,9 +22,9 @@ type flight[V any] struct {
 	// unattended is true if the flight goes on without callers, even if its load has not begun.
 	unattended bool
 	// loadSeq is when the load began, or 0.
-	loadSeq seq
+	loadSeq transport.Seq
 	// changedSeq is when this process first put or invalidated the key since the flight or its load began, or 0.
-	changedSeq seq
+	changedSeq transport.Seq
 
 	out outcome[V] // read only after done is closed
 }
@@ -32,7 +36,7 @@ type flightID struct {
 }
 
 // loadsAfter reports whether the flight's load begins, or has begun, after a call. The caller holds Cache.mu.
-func (fl *flight[V]) loadsAfter(call seq) bool { return fl.loadSeq == 0 || call < fl.loadSeq }
+func (fl *flight[V]) loadsAfter(call transport.Seq) bool { return fl.loadSeq == 0 || call < fl.loadSeq }
 
 // joinFlight returns the flight for a call, or nil if the Cache is closed. first is true if the call started the flight.
 func (c *Cache[V]) joinFlight(ctx context.Context, t *task[V], f foundValue[V]) (fl *flight[V], first bool) {
@@ -42,7 +46,7 @@ func (c *Cache[V]) joinFlight(ctx context.Context, t *task[V], f foundValue[V]) 
 		return nil, false
 	}
 	if t.callSeq == 0 {
-		t.callSeq = c.sequence.next()
+		t.callSeq = c.sequence.Next()
 	}
 	if fl = c.flightFor(*t); fl == nil {
 		fl, first = c.startFlight(ctx, *t, f), true
@@ -81,7 +85,7 @@ func (c *Cache[V]) startFlight(ctx context.Context, t task[V], f foundValue[V]) 
 
 // leaveFlight removes a call from a flight. A flight is canceled if its last caller leaves before the load has begun, unless
 // a caller has set goOn. A load that has begun continues, so that its value is stored.
-func (c *Cache[V]) leaveFlight(fl *flight[V], call seq, goOn bool) {
+func (c *Cache[V]) leaveFlight(fl *flight[V], call transport.Seq, goOn bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if fl.loadsAfter(call) {
@@ -102,10 +106,10 @@ func (c *Cache[V]) removeFlight(fl *flight[V]) {
 }
 
 // beginLoad records that the load of a flight begins now, and returns that moment.
-func (c *Cache[V]) beginLoad(fl *flight[V]) seq {
+func (c *Cache[V]) beginLoad(fl *flight[V]) transport.Seq {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	fl.loadSeq, fl.changedSeq = c.sequence.next(), 0
+	fl.loadSeq, fl.changedSeq = c.sequence.Next(), 0
 	return fl.loadSeq
 }
 
@@ -123,7 +127,7 @@ func (c *Cache[V]) markChanged(key string) {
 	defer c.mu.Unlock()
 	for _, force := range []bool{false, true} {
 		if fl := c.flights[flightID{key, force}]; fl != nil && fl.changedSeq == 0 {
-			fl.changedSeq = c.sequence.next()
+			fl.changedSeq = c.sequence.Next()
 		}
 	}
 }

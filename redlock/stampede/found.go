@@ -5,7 +5,9 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/quorumlock/quorumlock/redlock/stampede/internal/format"
 	"github.com/quorumlock/quorumlock/redlock/stampede/internal/memory"
+	"github.com/quorumlock/quorumlock/redlock/stampede/internal/transport"
 )
 
 // A foundValue is what the data server or the local tier has for a key, decoded and classified.
@@ -15,13 +17,13 @@ type foundValue[V any] struct {
 	absent bool
 	// undecodable is true if a value is stored that this Cache cannot decode. It counts as missing.
 	undecodable bool
-	// replaced is true if the value has changed during the read; see record.replaced.
+	// replaced is true if the value has changed during the read; see transport.Record.
 	replaced bool
 	// local is true if the value is a copy from the memory of this process.
 	local bool
 	entry Entry[V]
-	frame frame
-	mark  string // identifies the load or Put that stored the value; see markOf
+	frame format.Frame
+	mark  string // identifies the load or Put that stored the value; see format.MarkOf
 	// err is the error of the read from the data server. A value that comes with an error is a local one, and overdue.
 	err error
 }
@@ -69,7 +71,7 @@ func (c *Cache[V]) lookUpMany(ctx context.Context, tasks []task[V]) []foundValue
 			unread, tickets = append(unread, t.names.value), append(tickets, local.beginRead(t.key))
 		}
 	}
-	records, errs := c.data.reader.readMany(ctx, unread)
+	records, errs := c.data.reader.ReadMany(ctx, unread)
 	next := 0
 	for i, t := range tasks {
 		if !found[i].local {
@@ -85,21 +87,21 @@ func (c *Cache[V]) read(ctx context.Context, t task[V]) foundValue[V] {
 	if err := c.skipsData(t); err != nil {
 		return foundValue[V]{err: err}
 	}
-	r, err := c.reader.read(ctx, t.names.value)
+	r, err := c.reader.Read(ctx, t.names.value)
 	return c.classify(t, r, err)
 }
 
-func (c *Cache[V]) classify(t task[V], r record, err error) foundValue[V] {
+func (c *Cache[V]) classify(t task[V], r transport.Record, err error) foundValue[V] {
 	if err != nil {
 		return foundValue[V]{err: err}
 	}
-	if r.blob == nil {
+	if r.Blob == nil {
 		return foundValue[V]{}
 	}
-	out := foundValue[V]{mark: markOf(r.blob), replaced: r.replaced}
-	f, err := decodeFrame(r.blob)
+	out := foundValue[V]{mark: format.MarkOf(r.Blob), replaced: r.Replaced}
+	f, err := format.DecodeFrame(r.Blob)
 	if err == nil {
-		out.absent, out.frame = f.absent, f
+		out.absent, out.frame = f.Absent, f
 		out.entry, err = c.decodeEntry(t.by, f, Hit)
 	}
 	if err != nil { // the value counts as missing, and the next load replaces it
@@ -107,17 +109,17 @@ func (c *Cache[V]) classify(t task[V], r record, err error) foundValue[V] {
 		out.undecodable = true
 		return out
 	}
-	out.classify(&t.settings, r.ttl)
+	out.classify(&t.settings, r.TTL)
 	return out
 }
 
-func (c *Cache[V]) decodeEntry(by caller, f frame, from Source) (Entry[V], error) {
-	entry := Entry[V]{Token: tokenOf(f.mark), Source: from}
-	if f.absent {
+func (c *Cache[V]) decodeEntry(by caller, f format.Frame, from Source) (Entry[V], error) {
+	entry := Entry[V]{Token: format.TokenOf(f.Mark), Source: from}
+	if f.Absent {
 		return entry, nil
 	}
 	var err error
-	entry.Value, err = callCodec(c, by, c.codec.unmarshal, f.payload)
+	entry.Value, err = callCodec(c, by, c.codec.unmarshal, f.Payload)
 	return entry, err
 }
 

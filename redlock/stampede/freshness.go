@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/redlock/stampede/internal/format"
 )
 
 // freshness says how a stored value may be used.
@@ -22,18 +23,18 @@ const (
 const noTTL = -1 * time.Nanosecond
 
 // classify returns how a value may be used, and its age. ttl is the remaining TTL on the server; random is in [0, 1).
-func (s settings) classify(f frame, ttl time.Duration, random float64) (freshness, time.Duration) {
-	ageless := ttl == noTTL || ttl > f.hard // the server's clock was set back, or another client changed the TTL
+func (s settings) classify(f format.Frame, ttl time.Duration, random float64) (freshness, time.Duration) {
+	ageless := ttl == noTTL || ttl > f.Hard // the server's clock was set back, or another client changed the TTL
 	if ttl < 0 || ageless {
 		ttl = 0 // a negative TTL other than noTTL means that the value expired between GET and PTTL
 	}
-	age := f.hard - ttl
+	age := f.Hard - ttl
 	switch {
-	case ageless && age == f.fresh:
+	case ageless && age == f.Fresh:
 		return missing, age
-	case age > f.hard-s.staleIfError && age > f.fresh:
+	case age > f.Hard-s.staleIfError && age > f.Fresh:
 		return overdue, age
-	case age > f.fresh:
+	case age > f.Fresh:
 		return stale, age
 	case s.refreshEarly(f, age, random):
 		return early, age
@@ -44,11 +45,11 @@ func (s settings) classify(f frame, ttl time.Duration, random float64) (freshnes
 // refreshEarly reports whether to reload a value before it expires. If beta is set, the decision is random (XFetch): the
 // probability grows as the expiry approaches and with the duration of the load, so that usually only one of many callers
 // starts the reload.
-func (s settings) refreshEarly(f frame, age time.Duration, random float64) bool {
-	if s.eagerAt > 0 && float64(age) >= s.eagerAt*float64(f.fresh) {
+func (s settings) refreshEarly(f format.Frame, age time.Duration, random float64) bool {
+	if s.eagerAt > 0 && float64(age) >= s.eagerAt*float64(f.Fresh) {
 		return true
 	}
-	return s.beta > 0 && float64(age)-float64(f.delta)*s.beta*math.Log(1-random) >= float64(f.fresh)
+	return s.beta > 0 && float64(age)-float64(f.Delta)*s.beta*math.Log(1-random) >= float64(f.Fresh)
 }
 
 // times returns how long a new value is fresh and how long it is kept. Jitter shortens both by the same amount, which

@@ -4,11 +4,13 @@ import (
 	"math"
 	"testing"
 	"time"
+
+	"github.com/quorumlock/quorumlock/redlock/stampede/internal/format"
 )
 
 func TestClassify_DerivesFreshnessFromRemainingTTL(t *testing.T) {
 	const s = time.Second
-	kept := frame{fresh: 10 * s, hard: 30 * s, delta: s}
+	kept := format.Frame{Fresh: 10 * s, Hard: 30 * s, Delta: s}
 	tests := map[string]struct {
 		settings settings
 		left     time.Duration
@@ -47,7 +49,7 @@ func TestClassify_DerivesFreshnessFromRemainingTTL(t *testing.T) {
 // remaining TTL. If the key has no TTL, or a longer TTL than the Cache set, the age is unknown, and the value counts as
 // missing.
 func TestClassify_ValueOfUnknownAgeIsMissIfThereIsNoStalePeriod(t *testing.T) {
-	kept := frame{fresh: time.Second, hard: time.Second}
+	kept := format.Frame{Fresh: time.Second, Hard: time.Second}
 	for ttl, want := range map[time.Duration]freshness{
 		time.Second: fresh, 0: fresh, -2: fresh, noTTL: missing, 2 * time.Second: missing, time.Hour: missing,
 	} {
@@ -59,7 +61,7 @@ func TestClassify_ValueOfUnknownAgeIsMissIfThereIsNoStalePeriod(t *testing.T) {
 
 // Early refreshes follow the XFetch algorithm: a call at age a refreshes with probability exp(-(fresh-a)/(delta*beta)).
 func TestClassify_EarlyRefreshProbabilityFollowsXFetch(t *testing.T) {
-	f := frame{fresh: 10 * time.Second, hard: 10 * time.Second, delta: time.Second}
+	f := format.Frame{Fresh: 10 * time.Second, Hard: 10 * time.Second, Delta: time.Second}
 	for _, ahead := range []time.Duration{500 * time.Millisecond, time.Second, 3 * time.Second} {
 		n, tries := 0, 100000
 		for i := range tries {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/internal/callbacks"
+	"github.com/quorumlock/quorumlock/redlock/stampede/internal/format"
 )
 
 // loadAndStore calls the loader while holding cl, the exclusive right to load the key, and stores the result. The caller
@@ -17,7 +18,7 @@ func (c *Cache[V]) loadAndStore(cl *Claim[V], t task[V], f foundValue[V]) outcom
 	l := &Load{Key: t.key, Token: cl.Token(), Stale: f.freshness != missing, yield: new(func() { c.yield(t.flight, cl) })}
 	cl.began = c.cfg.clock.Now()
 	v, err := c.load(cl.ctx, t, l)
-	ended := c.sequence.next()
+	ended := c.sequence.Next()
 
 	var (
 		out      outcome[V]
@@ -107,9 +108,9 @@ const anyMark = "*"
 // isGone reports whether the value with the given mark is certainly no longer stored. Refresh needs to know that about a
 // load that has lost its claim: Put and Invalidate remove the old value with the claim, but an eviction does not.
 func (c *Cache[V]) isGone(ctx context.Context, t task[V], mark string) bool {
-	r, err := c.data.reader.read(context.WithoutCancel(ctx), t.names.value)
+	r, err := c.data.reader.Read(context.WithoutCancel(ctx), t.names.value)
 	t.by.reportError(t.key, "read", err)
-	return err == nil && (r.blob == nil || mark != anyMark && markOf(r.blob) != mark)
+	return err == nil && (r.Blob == nil || mark != anyMark && format.MarkOf(r.Blob) != mark)
 }
 
 // loadWithoutClaim loads a value for the callers of this process alone. The value is not stored, except in the local tier.

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"github.com/quorumlock/quorumlock/redlock/stampede/internal/format"
 	"github.com/quorumlock/quorumlock/redlock/stampede/internal/memory"
 )
 
@@ -18,8 +19,8 @@ type localTier[V any] struct {
 
 // A localValue is a value or an absence in memory.
 type localValue[V any] struct {
-	frame frame  // without its payload
-	mark  string // see foundValue
+	frame format.Frame // without its payload
+	mark  string       // see foundValue
 	// entry returns the decoded value. A value that this Cache has written is decoded at its first hit. So a miss does not pay
 	// for that, no hit shares memory with the caller of Put or with a loader, and a hit is the same as one from the data server.
 	entry func(caller) (Entry[V], error)
@@ -29,11 +30,11 @@ func newLocalTier[V any](c *Cache[V]) *localTier[V] {
 	if c.cfg.local == nil {
 		return nil
 	}
-	c.subscriber.refused = func(err error) { c.reportLater("", "subscribe", err) }
+	c.subscriber.Refused = func(err error) { c.reportLater("", "subscribe", err) }
 	return &localTier[V]{cache: c, copies: memory.New[localValue[V]](memory.Config{
 		Capacity: c.cfg.local.entries, MaxAge: c.cfg.local.maxAge, Clock: c.cfg.clock,
 		Subscribe: func(key string, w memory.Watcher) func() {
-			return c.subscriber.watch(namesOf(c.cfg.prefix, key).channel, w)
+			return c.subscriber.Watch(namesOf(c.cfg.prefix, key).channel, w)
 		},
 	})}
 }
@@ -67,7 +68,7 @@ func (l *localTier[V]) get(by caller, key string, s *settings) (foundValue[V], m
 	if err != nil { // the read that follows reports the error
 		return foundValue[V]{}, memory.None
 	}
-	f := foundValue[V]{absent: v.frame.absent, entry: entry, frame: v.frame, mark: v.mark, local: true}
+	f := foundValue[V]{absent: v.frame.Absent, entry: entry, frame: v.frame, mark: v.mark, local: true}
 	f.classify(s, ttl)
 	return f, trust
 }
@@ -90,10 +91,10 @@ func (l *localTier[V]) endRead(ctx context.Context, t task[V], ticket memory.Tic
 		l.copies.EndRead(ticket, nil)
 	default:
 		header, entry := f.frame, f.entry
-		header.payload, entry.Source = nil, Hit
+		header.Payload, entry.Source = nil, Hit
 		l.copies.EndRead(ticket, &memory.Copy[localValue[V]]{
 			Value: localValue[V]{header, f.mark, func(caller) (Entry[V], error) { return entry, nil }},
-			TTL:   header.hard - entry.Age, Grace: t.settings.staleIfError,
+			TTL:   header.Hard - entry.Age, Grace: t.settings.staleIfError,
 		})
 	}
 	return f
@@ -124,25 +125,25 @@ func (l *localTier[V]) beginWrite(key string, mark uint64) (ticket memory.Ticket
 
 // endWrite replaces the copy of a key with the value of a write, whose encoded frame is blob.
 func (l *localTier[V]) endWrite(key string, ticket memory.Ticket[localValue[V]], s settings, blob []byte) {
-	f, err := decodeFrame(blob)
+	f, err := format.DecodeFrame(blob)
 	if l == nil || err != nil || s.expired() {
 		l.forget(key)
 		return
 	}
 	header := f
-	header.payload = nil
+	header.Payload = nil
 	l.copies.EndWrite(key, ticket, &memory.Copy[localValue[V]]{
-		Value: localValue[V]{header, markOf(blob), l.decodeLazily(f)},
-		TTL:   f.hard, Grace: s.staleIfError,
+		Value: localValue[V]{header, format.MarkOf(blob), l.decodeLazily(f)},
+		TTL:   f.Hard, Grace: s.staleIfError,
 	})
 }
 
 // decodeLazily returns a function that decodes f at its first call, and remembers the result. Unlike with sync.OnceValues, concurrent
 // calls do not wait for each other, so a codec that blocks or exits its goroutine affects only one of them.
-func (l *localTier[V]) decodeLazily(f frame) func(caller) (Entry[V], error) {
+func (l *localTier[V]) decodeLazily(f format.Frame) func(caller) (Entry[V], error) {
 	type state struct {
 		// encoded is nil once decoded is set.
-		encoded *frame
+		encoded *format.Frame
 		decoded result[Entry[V]]
 	}
 	var current atomic.Pointer[state]
@@ -150,7 +151,7 @@ func (l *localTier[V]) decodeLazily(f frame) func(caller) (Entry[V], error) {
 	return func(by caller) (Entry[V], error) {
 		if s := current.Load(); s.encoded != nil {
 			own := *s.encoded
-			own.payload = slices.Clone(own.payload) // the codec may modify the bytes
+			own.Payload = slices.Clone(own.Payload) // the codec may modify the bytes
 			entry, err := l.cache.decodeEntry(by, own, Hit)
 			current.CompareAndSwap(s, &state{decoded: result[Entry[V]]{entry, err}})
 		}
@@ -171,7 +172,7 @@ func (l *localTier[V]) endLoad(t task[V], ticket memory.Ticket[localValue[V]], l
 			return
 		}
 	}
-	w.frame.mark = randomMark // the load has no token
+	w.frame.Mark = format.RandomMark // the load has no token
 	l.endWrite(t.key, ticket, w.settings, w.encode(l.cache.random()))
 }
 

@@ -1,6 +1,9 @@
 package stampede
 
-import "github.com/quorumlock/quorumlock/clock"
+import (
+	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/redlock/stampede/internal/transport"
+)
 
 // An outcome is the result of a call. The callers of a flight share it. The zero outcome means that there is no result yet.
 type outcome[V any] struct {
@@ -12,7 +15,7 @@ type outcome[V any] struct {
 	retry bool
 	// asOf is the last moment at which the result is known to have been current, or 0 if it still is. A call that began
 	// later must not use the result, because the key may have been invalidated in between.
-	asOf seq
+	asOf transport.Seq
 	// usableUntil, unless it is 0, is when a result from another process may have become too old; see usableUntil.
 	usableUntil clock.Instant
 	// fenced is true if the data server refused the result, because the load had lost its claim.
@@ -26,7 +29,7 @@ type outcome[V any] struct {
 func (o outcome[V]) known() bool { return o.err != nil || o.retry || o.entry.Source != 0 }
 
 // limit withholds the outcome from calls that began after a moment, unless the moment is 0.
-func (o *outcome[V]) limit(asOf seq) {
+func (o *outcome[V]) limit(asOf transport.Seq) {
 	if asOf != 0 && (o.asOf == 0 || asOf < o.asOf) {
 		o.asOf = asOf
 	}

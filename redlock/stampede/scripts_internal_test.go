@@ -13,6 +13,7 @@ import (
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/redlock/internal/redisscript/scripttest"
+	"github.com/quorumlock/quorumlock/redlock/stampede/internal/format"
 )
 
 // Redis does not roll back a script. If a script fails because the ACL denies one of its commands, it must have written
@@ -22,18 +23,18 @@ func TestScripts_WriteNothingWhenACommandIsDenied(t *testing.T) {
 	admin := redis.NewClient(&redis.Options{Addr: quorumtest.RedisServer(t).Addr()})
 	t.Cleanup(func() { _ = admin.Close() })
 	n := namesOf(DefaultPrefix, "k")
-	value := frame{mark: 4, fresh: time.Minute, hard: time.Minute}.encode()
+	value := format.Frame{Mark: 4, Fresh: time.Minute, Hard: time.Minute}.Encode()
 	calls := map[string]func(ctx context.Context, d data) error{
 		"claim": func(ctx context.Context, d data) error {
 			_, err := d.claim(ctx, n, "6-mine", 6, "*", time.Minute)
 			return err
 		},
 		"store": func(ctx context.Context, d data) error {
-			_, err := d.store(ctx, n, "5-mine", value, time.Minute, msgValue)
+			_, err := d.store(ctx, n, "5-mine", value, time.Minute, format.MsgValue)
 			return err
 		},
 		"fail": func(ctx context.Context, d data) error {
-			_, err := d.fail(ctx, n, "5-mine", time.Minute, message{kind: msgFailed, body: []byte("boom")})
+			_, err := d.fail(ctx, n, "5-mine", time.Minute, format.Message{Kind: format.MsgFailed, Body: []byte("boom")})
 			return err
 		},
 		"renew": func(ctx context.Context, d data) error {

@@ -7,15 +7,17 @@ import (
 
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/redlock/internal/layer"
+	"github.com/quorumlock/quorumlock/redlock/stampede/internal/format"
+	"github.com/quorumlock/quorumlock/redlock/stampede/internal/transport"
 )
 
 // A waiter waits, on behalf of all callers in this process, for another process to load the value of one key.
 type waiter[V any] struct {
 	cache *Cache[V]
 	task  task[V]
-	// seen identifies the stored value that is too old to use (see markOf), or "" if no value was stored.
+	// seen identifies the stored value that is too old to use (see format.MarkOf), or "" if no value was stored.
 	seen     string
-	listener *listener
+	listener *transport.Listener
 	// emptyPolls counts consecutive reads that found neither a usable value nor a claim by a loader.
 	emptyPolls int
 	// caughtUp is the earliest time at which an unread message can have been published: that of the latest poll, unless the
@@ -47,8 +49,8 @@ func (w *waiter[V]) await(ctx context.Context) outcome[V] {
 		layer.CallHook(t.by.Wait, WaitEvent{Key: t.key})
 		t.batch.decided(t.key)
 		w.caughtUp = c.cfg.clock.Now()
-		w.listener = c.subscriber.listen(t.names.channel)
-		w.listener.awaitConfirmed(ctx, t.settings.fallback)
+		w.listener = c.subscriber.Listen(t.names.channel)
+		w.listener.AwaitConfirmed(ctx, t.settings.fallback)
 	}
 	for slept := false; ; slept = true {
 		out, claimTTL := w.poll(ctx, slept)
@@ -68,7 +70,7 @@ func (w *waiter[V]) poll(ctx context.Context, slept bool) (out outcome[V], claim
 	if sent.Sub(w.caughtUp) <= w.maxPollGap() { // after a stall, old messages may still be in the socket
 		w.caughtUp = sent
 	}
-	r, err := record{}, c.skipsData(t)
+	r, err := transport.Record{}, c.skipsData(t)
 	if err == nil {
 		r, claimTTL, err = c.data.readChanged(ctx, t.names, w.seen)
 	}
@@ -78,7 +80,7 @@ func (w *waiter[V]) poll(ctx context.Context, slept bool) (out outcome[V], claim
 	f := c.classify(t, r, err)
 	w.unusable = w.unusable || f.undecodable
 	if out = t.outcomeOf(f, sent); out.known() && slept && !w.announced {
-		w.listener.foundByPolling()
+		w.listener.FoundByPolling()
 	}
 	return out, claimTTL
 }
@@ -111,38 +113,38 @@ func (w *waiter[V]) sleep(ctx context.Context, d time.Duration) outcome[V] {
 		return outcome[V]{}
 	case <-ctx.Done():
 		return outcome[V]{err: context.Cause(ctx)}
-	case d := <-w.listener.messages:
+	case d := <-w.listener.Messages:
 		w.announced = true
 		return w.handleMessage(ctx, d)
 	}
 }
 
 // handleMessage returns the result that a message carries, or the zero outcome if the waiter has to read the key again.
-func (w *waiter[V]) handleMessage(ctx context.Context, d delivery) outcome[V] {
-	t, m := w.task, d.message
+func (w *waiter[V]) handleMessage(ctx context.Context, d transport.Delivery) outcome[V] {
+	t, m := w.task, d.Message
 	switch {
-	case m.kind == msgFenced:
-		if d.began == 0 || t.flight == nil || t.settings.onFenced == Reread || t.force && !w.cache.isGone(ctx, t, anyMark) {
+	case m.Kind == format.MsgFenced:
+		if d.Began == 0 || t.flight == nil || t.settings.onFenced == Reread || t.force && !w.cache.isGone(ctx, t, anyMark) {
 			break
 		}
 		out := w.decode(m)
-		out.asOf, out.fenced = d.began, out.known()
+		out.asOf, out.fenced = d.Began, out.known()
 		return out
 	case t.force:
-	case m.kind == msgFailed:
-		return outcome[V]{err: &LoadError{Key: t.key, Err: errors.New(parseFailure(string(m.body)).reason), Remote: true}}
-	case m.kind == msgValue:
+	case m.Kind == format.MsgFailed:
+		return outcome[V]{err: &LoadError{Key: t.key, Err: errors.New(format.ParseFailure(string(m.Body)).Reason), Remote: true}}
+	case m.Kind == format.MsgValue:
 		return w.decode(m)
-	case m.kind == msgUnusable:
+	case m.Kind == format.MsgUnusable:
 		w.unusable = true
 	}
 	return outcome[V]{}
 }
 
 // decode returns the result in a message, or the zero outcome if the result cannot be decoded.
-func (w *waiter[V]) decode(m message) outcome[V] {
+func (w *waiter[V]) decode(m format.Message) outcome[V] {
 	c, key := w.cache, w.task.key
-	f, err := decodeFrame(m.body)
+	f, err := format.DecodeFrame(m.Body)
 	var entry Entry[V]
 	if err == nil {
 		entry, err = c.decodeEntry(w.task.by, f, Waited)
@@ -152,7 +154,7 @@ func (w *waiter[V]) decode(m message) outcome[V] {
 		w.unusable = true
 		return outcome[V]{}
 	}
-	out, left := foundValue[V]{absent: f.absent, entry: entry}.outcome(key), f.fresh
+	out, left := foundValue[V]{absent: f.Absent, entry: entry}.outcome(key), f.Fresh
 	if left <= time.Millisecond { // the value is probably not stored, so reading again would cost another load
 		left = w.maxPollGap()
 	}
@@ -165,20 +167,20 @@ const keepListeningFor = 2 * DefaultPollFallback
 
 // keepListening subscribes to a key's channel for a moment if a flight's load has lost its claim. The calls that began too late
 // for that load are about to start another flight. If that flight subscribed only after it had found the lock held, it could
-// miss the msgBegan of the next load, and the calls would have to wait for a third load.
+// miss the format.MsgBegan of the next load, and the calls would have to wait for a third load.
 func (c *Cache[V]) keepListening(t task[V], out outcome[V]) {
 	if !out.fenced && !out.unshared {
 		return
 	}
-	l := c.subscriber.listen(t.names.channel)
+	l := c.subscriber.Listen(t.names.channel)
 	c.wg.Go(func() {
-		defer l.stop()
+		defer l.Stop()
 		_ = clock.SleepOn(c.closeCtx, c.cfg.clock, keepListeningFor, nil) // returns early only on Close
 	})
 }
 
 func (w *waiter[V]) stop() {
 	if w.listener != nil {
-		w.listener.stop()
+		w.listener.Stop()
 	}
 }

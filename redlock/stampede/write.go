@@ -4,12 +4,14 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+
+	"github.com/quorumlock/quorumlock/redlock/stampede/internal/format"
 )
 
 // A write is a value or an absence that is about to be stored.
 type write struct {
 	settings settings
-	frame    frame
+	frame    format.Frame
 	// lossy is the reason why the value cannot be cached, or nil. Such a write only deletes the older value.
 	lossy error
 }
@@ -25,17 +27,17 @@ func (c *Cache[V]) encode(by caller, key string, v V, s settings) (write, error)
 		by.reportError(key, "store", encoded.lossy)
 		return write{settings: s.withTTL(0), lossy: encoded.lossy}, nil //nolint:nilerr // the callers still get the value
 	}
-	return write{settings: s, frame: frame{payload: encoded.payload}}, nil
+	return write{settings: s, frame: format.Frame{Payload: encoded.payload}}, nil
 }
 
 // encode returns the frame as the data server stores it. random in [0, 1) selects the jitter of its TTL.
 func (w *write) encode(random float64) []byte {
-	w.frame.fresh, w.frame.hard = w.settings.times(random)
-	return w.frame.encode()
+	w.frame.Fresh, w.frame.Hard = w.settings.times(random)
+	return w.frame.Encode()
 }
 
 // newMark returns the mark for a value that has no fencing token.
-func newMark() uint64 { return randomMark | rand.Uint64() }
+func newMark() uint64 { return format.RandomMark | rand.Uint64() }
 
 // store writes a value with the TTL that its settings give, and announces it to the waiters. A value that has already
 // expired is only announced, and any older value is deleted, unless the loader called NoStore. If claim is not empty, store
@@ -43,11 +45,11 @@ func newMark() uint64 { return randomMark | rand.Uint64() }
 func (c *Cache[V]) store(ctx context.Context, key string, n names, claim string, w write) (stored bool, err error) {
 	// Put and PutFor identify their value by a random mark. If PutFor used the claim's mark, store.lua would mistake a later
 	// store by the claim's owner for a retry of this store, and report success.
-	if w.frame.mark == 0 {
-		w.frame.mark = newMark()
+	if w.frame.Mark == 0 {
+		w.frame.Mark = newMark()
 	}
 	blob := w.encode(c.random())
-	ticket := c.local.beginWrite(key, w.frame.mark)
+	ticket := c.local.beginWrite(key, w.frame.Mark)
 	if stored, err = c.send(ctx, n, claim, w, blob); stored && err == nil {
 		c.local.endWrite(key, ticket, w.settings, blob)
 	} else {
@@ -58,7 +60,7 @@ func (c *Cache[V]) store(ctx context.Context, key string, n names, claim string,
 
 // send sends the write of [Cache.store], whose encoded frame is blob, to the data server.
 func (c *Cache[V]) send(ctx context.Context, n names, claim string, w write, blob []byte) (stored bool, err error) {
-	ttl := w.frame.hard
+	ttl := w.frame.Hard
 	switch {
 	case w.settings.noStore:
 		ttl = leaveStored
@@ -71,9 +73,9 @@ func (c *Cache[V]) send(ctx context.Context, n names, claim string, w write, blo
 	case claim == "":
 		return true, c.data.put(ctx, n, blob, ttl)
 	case w.lossy != nil:
-		return c.data.store(ctx, n, claim, blob, ttl, msgUnusable)
+		return c.data.store(ctx, n, claim, blob, ttl, format.MsgUnusable)
 	}
-	return c.data.store(ctx, n, claim, blob, ttl, msgValue)
+	return c.data.store(ctx, n, claim, blob, ttl, format.MsgValue)
 }
 
 // result returns the error of a call whose purpose is to store w, given the results of [Cache.store].

@@ -43,7 +43,12 @@ var layering = map[string][]string{
 	"quorum/internal/needs": {"quorum", "quorum/internal/rules"},
 	"quorum/internal/terms": {"quorum", "quorum/internal/needs"},
 
+	// The parts of the cache that do not depend on the type of its values.
+	"redlock/stampede/internal/format": {},
 	"redlock/stampede/internal/memory": {"clock"},
+	"redlock/stampede/internal/transport": {
+		"clock", "redlock/internal/layer", "redlock/internal/redisscript", "redlock/stampede/internal/format", "redlock/stampede/internal/memory",
+	},
 
 	"redlock/internal/callbacks": {},
 	"redlock/internal/schedule":  {"clock", "quorum"},

@@ -1,4 +1,4 @@
-package stampede
+package transport
 
 import (
 	"context"
@@ -16,14 +16,14 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/internal/redisscript"
 )
 
-// A pipeline batches concurrent requests to the data server. A request is sent at once if fewer than maxSenders round trips
+// A Pipeline batches concurrent requests to the data server. A request is sent at once if fewer than maxSenders round trips
 // are in flight; otherwise it shares the next round trip with the other queued requests. Ten thousand keys therefore need
 // only a few connections and round trips.
 //
 // Each server of a Cluster has its own queue, so that a hanging server does not delay requests to the other servers.
-type pipeline struct {
+type Pipeline struct {
 	client redis.UniversalClient
-	shards shards
+	shards Shards
 	// yields makes a sender yield the processor before each round trip, so that other runnable goroutines can join it.
 	// No sender yields while the process is short of CPU time.
 	yields     bool
@@ -41,22 +41,22 @@ type pipeline struct {
 
 // A requestQueue has the requests that wait to be sent to one server.
 type requestQueue struct {
-	waiting []request
+	waiting []Request
 	senders int
 	// repliedAt is when the server last replied to a round trip of this queue.
 	repliedAt time.Time
 }
 
-// A request is one or several commands about one key.
-type request struct {
-	ctx context.Context // the context of the requester
-	key string          // a Redis key of the request, which selects the Cluster server
-	// size is the size of the large arguments or of the expected reply, in bytes.
-	size int
-	// add appends the commands to a go-redis pipeline, just before that pipeline is sent.
-	add func(context.Context, redis.Pipeliner)
-	// done is called once: with nil if each command has its own result, and otherwise with the error of the round trip.
-	done func(err error)
+// A Request is one or several commands about one key.
+type Request struct {
+	Ctx context.Context // the context of the requester
+	Key string          // a Redis key of the request, which selects the Cluster server
+	// Size is the size of the large arguments or of the expected reply, in bytes.
+	Size int
+	// Add appends the commands to a go-redis pipeline, just before that pipeline is sent.
+	Add func(context.Context, redis.Pipeliner)
+	// Done is called once: with nil if each command has its own result, and otherwise with the error of the round trip.
+	Done func(err error)
 }
 
 const (
@@ -67,36 +67,37 @@ const (
 	maxRequestBytes = 1 << 20
 )
 
-func newPipeline(s shards) *pipeline {
-	p := &pipeline{client: s.client, shards: s, queues: make(map[*redis.Client]*requestQueue)}
+func NewPipeline(s Shards) *Pipeline {
+	p := &Pipeline{client: s.client, shards: s, queues: make(map[*redis.Client]*requestQueue)}
 	p.idle.L = &p.mu
 	return p
 }
 
-// do sends a request for a key, and waits for the replies or until ctx is canceled. After an error the caller must not read
+// Do sends a request for a key, and waits for the replies or until ctx is canceled. After an error the caller must not read
 // the results of the commands that add has created.
-func (p *pipeline) do(ctx context.Context, key string, size int, add func(context.Context, redis.Pipeliner)) error {
+func (p *Pipeline) Do(ctx context.Context, key string, size int, add func(context.Context, redis.Pipeliner)) error {
 	done := make(chan error, 1)
-	p.start(request{ctx: ctx, key: key, size: size, add: add, done: func(err error) { done <- err }})
+	p.Start(Request{Ctx: ctx, Key: key, Size: size, Add: add, Done: func(err error) { done <- err }})
 	select {
 	case err := <-done:
 		return err
 	case <-ctx.Done():
-		return waitError(ctx)
+		return WaitError(ctx)
 	}
 }
 
-func waitError(ctx context.Context) error {
-	return fmt.Errorf("waiting for the cache's Redis server: %w", noAbsence(context.Cause(ctx)))
+// WaitError returns the error of a request whose caller has stopped waiting, because ctx is done.
+func WaitError(ctx context.Context) error {
+	return fmt.Errorf("waiting for the cache's Redis server: %w", context.Cause(ctx))
 }
 
-// start sends a request without waiting for it.
-func (p *pipeline) start(r request) {
-	p.enqueue(serverOf(r.ctx, p.client, r.key), r)
+// Start sends a request without waiting for it.
+func (p *Pipeline) Start(r Request) {
+	p.enqueue(serverOf(r.Ctx, p.client, r.Key), r)
 }
 
 // enqueue adds a request to the queue of a server, and starts a sender if the server has fewer than maxSenders.
-func (p *pipeline) enqueue(server *redis.Client, r request) {
+func (p *Pipeline) enqueue(server *redis.Client, r Request) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	q := p.queues[server]
@@ -124,33 +125,33 @@ func serverOf(ctx context.Context, client redis.UniversalClient, key string) *re
 }
 
 // send sends the requests of a queue until the queue is empty.
-func (p *pipeline) send(server *redis.Client, q *requestQueue) {
+func (p *Pipeline) send(server *redis.Client, q *requestQueue) {
 	for requests := p.next(server, q); len(requests) > 0; requests = p.next(server, q) {
-		ctx := requests[0].ctx
+		ctx := requests[0].Ctx
 		if len(requests) > 1 {
 			ctx = context.WithoutCancel(ctx)
 		}
 		sent := time.Now()
 		replied, err := p.exchange(ctx, requests)
-		p.shards.observe(ctx, requests[0].key, err)
+		p.shards.Observe(ctx, requests[0].Key, err)
 		for _, r := range requests {
 			if replied {
-				r.done(nil)
+				r.Done(nil)
 			} else {
-				r.done(err)
+				r.Done(err)
 			}
 		}
-		if !isNoReply(err) {
+		if !IsNoReply(err) {
 			p.recordReply(q)
 		} else if layer.EndOf(ctx) == nil { // a caller's timeout does not mean that the server is down
 			for _, r := range p.dropWaiting(q, sent) {
-				r.done(err)
+				r.Done(err)
 			}
 		}
 	}
 }
 
-func (p *pipeline) recordReply(q *requestQueue) {
+func (p *Pipeline) recordReply(q *requestQueue) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	q.repliedAt = time.Now()
@@ -159,7 +160,7 @@ func (p *pipeline) recordReply(q *requestQueue) {
 // dropWaiting removes and returns the queued requests of a server that has not replied to a round trip. Sending them would make
 // their callers wait for a second timeout. They are kept if the server has replied to another round trip in the second half of
 // the time since sent, because then only one connection has failed.
-func (p *pipeline) dropWaiting(q *requestQueue, sent time.Time) []request {
+func (p *Pipeline) dropWaiting(q *requestQueue, sent time.Time) []Request {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if q.repliedAt.After(sent.Add(time.Since(sent) / 2)) {
@@ -170,15 +171,15 @@ func (p *pipeline) dropWaiting(q *requestQueue, sent time.Time) []request {
 	return dropped
 }
 
-// isNoReply reports whether err means that a server did not reply, as opposed to replying with an error.
-func isNoReply(err error) bool {
+// IsNoReply reports whether err means that a server did not reply, as opposed to replying with an error.
+func IsNoReply(err error) bool {
 	_, reply := errors.AsType[redis.Error](err)
 	return err != nil && !reply
 }
 
 // next returns the requests for one round trip. If the queue is empty, next deregisters the calling sender, which must
 // exit.
-func (p *pipeline) next(server *redis.Client, q *requestQueue) []request {
+func (p *Pipeline) next(server *redis.Client, q *requestQueue) []Request {
 	if p.yields && !p.starvation.Starved() {
 		began := time.Now()
 		runtime.Gosched()
@@ -188,7 +189,7 @@ func (p *pipeline) next(server *redis.Client, q *requestQueue) []request {
 	defer p.mu.Unlock()
 	n := 0
 	for size := 0; n < min(len(q.waiting), maxRequests) && size < maxRequestBytes; n++ {
-		size += q.waiting[n].size
+		size += q.waiting[n].Size
 	}
 	if n > 0 {
 		requests := q.waiting[:n:n]
@@ -206,17 +207,17 @@ func (p *pipeline) next(server *redis.Client, q *requestQueue) []request {
 
 // exchange sends requests in one round trip. replied is true if each command has its own result or error. If the server
 // rejected the connection, the commands have empty replies, and only err reports the failure.
-func (p *pipeline) exchange(ctx context.Context, requests []request) (replied bool, err error) {
+func (p *Pipeline) exchange(ctx context.Context, requests []Request) (replied bool, err error) {
 	pipe := p.client.Pipeline()
 	for _, r := range requests {
-		r.add(ctx, pipe)
+		r.Add(ctx, pipe)
 	}
 	cmds, err := redisscript.Exec(ctx, p.client, pipe)
 	return err == nil || slices.ContainsFunc(cmds, func(cmd redis.Cmder) bool { return cmd.Err() != nil }), err
 }
 
-// close waits until all queued requests have finished and all senders have exited.
-func (p *pipeline) close() {
+// Close waits until all queued requests have finished and all senders have exited.
+func (p *Pipeline) Close() {
 	p.starvation.Close()
 	p.mu.Lock()
 	defer p.mu.Unlock()

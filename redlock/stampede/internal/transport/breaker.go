@@ -1,4 +1,4 @@
-package stampede
+package transport
 
 import (
 	"context"
@@ -22,13 +22,13 @@ const (
 	forgetFailuresAfter = time.Minute
 )
 
-// A breaker is a circuit breaker for any number of servers. After maxFailures consecutive failures, calls skip the server
+// A Breaker is a circuit breaker for any number of servers. After maxFailures consecutive failures, calls skip the server
 // instead of waiting for it, and a goroutine probes it until it replies again.
 //
 // Invariant: a server is skipped only while it is being probed, so that no call has to find out that the server is back.
-type breaker struct {
+type Breaker struct {
 	clock  clock.Clock
-	ctx    context.Context // canceled by close
+	ctx    context.Context // canceled by Close
 	cancel context.CancelFunc
 	probes sync.WaitGroup
 	// troubled is true while servers has an entry. It keeps cache hits away from mu.
@@ -46,17 +46,17 @@ type troubledServer struct {
 	probing  bool
 }
 
-// A probe sends a request to a server, and returns an error if the server is still unavailable.
-type probe func(ctx context.Context) error
+// A Probe sends a request to a server, and returns an error if the server is still unavailable.
+type Probe func(ctx context.Context) error
 
-func newBreaker(clk clock.Clock) *breaker {
-	b := &breaker{clock: clk, servers: make(map[string]*troubledServer)}
+func NewBreaker(clk clock.Clock) *Breaker {
+	b := &Breaker{clock: clk, servers: make(map[string]*troubledServer)}
 	b.ctx, b.cancel = context.WithCancel(context.Background())
 	return b
 }
 
-// skips returns an error, which wraps the last failure, if calls should not wait for the server.
-func (b *breaker) skips(server string) error {
+// Skips returns an error, which wraps the last failure, if calls should not wait for the server.
+func (b *Breaker) Skips(server string) error {
 	if !b.troubled.Load() {
 		return nil
 	}
@@ -79,8 +79,8 @@ func isSkipped(err error) bool {
 	return is
 }
 
-// replied records that the server works.
-func (b *breaker) replied(server string) {
+// Replied records that the server works.
+func (b *Breaker) Replied(server string) {
 	if !b.troubled.Load() {
 		return
 	}
@@ -96,8 +96,8 @@ func (b *breaker) replied(server string) {
 	b.troubled.Store(len(b.servers) > 0)
 }
 
-// failed records a failure that no caller has caused.
-func (b *breaker) failed(server string, err error, p probe) {
+// Failed records a failure that no caller has caused.
+func (b *Breaker) Failed(server string, err error, p Probe) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	s := b.track(server)
@@ -108,14 +108,14 @@ func (b *breaker) failed(server string, err error, p probe) {
 
 // suspect records that a caller's deadline passed before the server replied. That is no failure, because the deadline may
 // have been too short. But if all callers have such deadlines, only a probe can find out that the server hangs.
-func (b *breaker) suspect(server string, p probe) {
+func (b *Breaker) suspect(server string, p Probe) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.startProbing(server, b.track(server), p)
 }
 
 // track returns the state of a server that has just not replied. The caller holds b.mu.
-func (b *breaker) track(server string) *troubledServer {
+func (b *Breaker) track(server string) *troubledServer {
 	s := b.servers[server]
 	if s == nil {
 		s = &troubledServer{}
@@ -127,7 +127,7 @@ func (b *breaker) track(server string) *troubledServer {
 }
 
 // startProbing probes a server until it replies, unless a goroutine already does. The caller holds b.mu.
-func (b *breaker) startProbing(server string, s *troubledServer, p probe) {
+func (b *Breaker) startProbing(server string, s *troubledServer, p Probe) {
 	if s.probing || b.ctx.Err() != nil {
 		return
 	}
@@ -138,17 +138,17 @@ func (b *breaker) startProbing(server string, s *troubledServer, p probe) {
 			if err == nil {
 				break
 			}
-			b.failed(server, err, p)
+			b.Failed(server, err, p)
 		}
 		b.mu.Lock()
 		s.probing = false
 		b.mu.Unlock()
-		b.replied(server)
+		b.Replied(server)
 	})
 }
 
-// close ends the probes and waits for them. Afterwards no server is skipped.
-func (b *breaker) close() {
+// Close ends the probes and waits for them. Afterwards no server is skipped.
+func (b *Breaker) Close() {
 	b.mu.Lock()
 	b.cancel()
 	b.mu.Unlock()

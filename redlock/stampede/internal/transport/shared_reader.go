@@ -1,4 +1,4 @@
-package stampede
+package transport
 
 import (
 	"bytes"
@@ -12,7 +12,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/internal/layer"
 )
 
-// A sharedReader lets concurrent callers share round trips, and callers of one key share a GET and PTTL. A caller reads directly,
+// A SharedReader lets concurrent callers share round trips, and callers of one key share a GET and PTTL. A caller reads directly,
 // in its own goroutine, if no other direct read of the key and few of other keys are in progress. Other callers join a
 // sharedRead, which a pipeline sends together with the shared reads of other keys.
 //
@@ -23,11 +23,11 @@ import (
 // Invariant: a caller joins only a read that has not been sent yet. The server therefore executes the read after the call
 // began, and cannot return a value from before a Put or Invalidate that had returned by then. Retries by go-redis only make
 // the read later.
-type sharedReader struct {
-	reader reader
+type SharedReader struct {
+	reader Reader
 	// pipeline sends the shared reads. It is separate from the pipeline of the loads, so that large replies do not delay the renewal
 	// of claims, and a failed read does not fail queued stores.
-	pipeline *pipeline
+	pipeline *Pipeline
 	// lastSize is the size of the last value that was read, in bytes. It is the estimate for the next reply.
 	lastSize atomic.Int64
 	// starting counts the shared reads that have been created but are not in the pipeline yet.
@@ -49,17 +49,17 @@ type sharedReader struct {
 type sharedRead struct {
 	// stalled is true if a caller has stopped waiting, and the read has not finished. Later callers then read directly, because
 	// the pipeline may be stuck on dead connections, and a caller's deadline does not close those connections.
-	// sharedReader.mu guards it.
+	// SharedReader.mu guards it.
 	stalled bool
-	// callers is the number of calls that have joined the read and not returned. sharedReader.mu guards it.
+	// callers is the number of calls that have joined the read and not returned. SharedReader.mu guards it.
 	callers int
 	// done is closed when record and err are set.
 	done   chan struct{}
-	record record
+	record Record
 	err    error
 }
 
-// A readRole says how a caller of sharedReader.read gets its result.
+// A readRole says how a caller of SharedReader.Read gets its result.
 type readRole uint8
 
 const (
@@ -77,10 +77,10 @@ const maxDirect = 8
 // values are much larger than the last value that was read.
 const minReadSize = maxRequestBytes / firstChunkSize
 
-func newSharedReader(r reader) *sharedReader {
-	p := newPipeline(r.shards)
+func NewSharedReader(r Reader) *SharedReader {
+	p := NewPipeline(r.shards)
 	p.yields = true
-	return &sharedReader{
+	return &SharedReader{
 		reader:   r,
 		pipeline: p,
 		direct:   make(map[string]bool),
@@ -89,11 +89,11 @@ func newSharedReader(r reader) *sharedReader {
 	}
 }
 
-// read returns the value of a key and its TTL, as the data server had them at some time during the call. The caller owns the
+// Read returns the value of a key and its TTL, as the data server had them at some time during the call. The caller owns the
 // returned bytes.
-func (r *sharedReader) read(ctx context.Context, key string) (record, error) {
+func (r *SharedReader) Read(ctx context.Context, key string) (Record, error) {
 	if ctx.Err() != nil {
-		return record{}, layer.EndOf(ctx)
+		return Record{}, layer.EndOf(ctx)
 	}
 	role, s := r.assignRole(key)
 	switch role {
@@ -101,8 +101,8 @@ func (r *sharedReader) read(ctx context.Context, key string) (record, error) {
 		defer r.endDirect(key)
 		fallthrough
 	case readsUnshared:
-		rec, err := r.reader.read(ctx, key)
-		r.lastSize.Store(int64(len(rec.blob)))
+		rec, err := r.reader.Read(ctx, key)
+		r.lastSize.Store(int64(len(rec.Blob)))
 		return rec, err
 	case startsShared:
 		r.start(ctx, key, s)
@@ -112,16 +112,16 @@ func (r *sharedReader) read(ctx context.Context, key string) (record, error) {
 	select {
 	case <-s.done:
 		rec := s.record
-		rec.blob = bytes.Clone(rec.blob) // a codec such as Raw returns these bytes to the caller, who may modify them
+		rec.Blob = bytes.Clone(rec.Blob) // a codec such as Raw returns these bytes to the caller, who may modify them
 		return rec, s.err
 	case <-ctx.Done():
 		r.stall(s)
-		return record{}, fmt.Errorf("waiting for the cache's Redis server: %w", layer.EndOf(ctx))
+		return Record{}, fmt.Errorf("waiting for the cache's Redis server: %w", layer.EndOf(ctx))
 	}
 }
 
 // assignRole registers a caller of key. It returns the shared read to wait for, or nil if the caller reads directly.
-func (r *sharedReader) assignRole(key string) (readRole, *sharedRead) {
+func (r *SharedReader) assignRole(key string) (readRole, *sharedRead) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	s := r.unsent[key]
@@ -143,12 +143,12 @@ func (r *sharedReader) assignRole(key string) (readRole, *sharedRead) {
 
 // batchesOtherKeys reports whether the first read of a key goes into the pipeline too. Large values do not, because they gain
 // nothing from sharing a round trip, and would delay the other replies. The caller holds mu.
-func (r *sharedReader) batchesOtherKeys() bool {
+func (r *SharedReader) batchesOtherKeys() bool {
 	return len(r.direct) >= maxDirect && r.stalled == 0 && r.lastSize.Load() <= minReadSize
 }
 
 // stall records that a caller has stopped waiting for s.
-func (r *sharedReader) stall(s *sharedRead) {
+func (r *SharedReader) stall(s *sharedRead) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if !s.stalled && !isClosed(s.done) {
@@ -157,7 +157,7 @@ func (r *sharedReader) stall(s *sharedRead) {
 	}
 }
 
-func (r *sharedReader) endDirect(key string) {
+func (r *SharedReader) endDirect(key string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	delete(r.direct, key)
@@ -165,21 +165,21 @@ func (r *sharedReader) endDirect(key string) {
 
 // start puts s into the pipeline without waiting for the reply. ctx bounds only the search for the key's Cluster server. The
 // read itself is not canceled with ctx, because other callers may be waiting for it.
-func (r *sharedReader) start(ctx context.Context, key string, s *sharedRead) {
+func (r *SharedReader) start(ctx context.Context, key string, s *sharedRead) {
 	defer r.starting.Done()
 	var cmds readCommands
-	r.pipeline.enqueue(serverOf(ctx, r.reader.client, key), request{
-		ctx:  context.WithoutCancel(ctx),
-		key:  key,
-		size: max(int(r.lastSize.Load()), minReadSize),
-		add: func(ctx context.Context, to redis.Pipeliner) {
+	r.pipeline.enqueue(serverOf(ctx, r.reader.client, key), Request{
+		Ctx:  context.WithoutCancel(ctx),
+		Key:  key,
+		Size: max(int(r.lastSize.Load()), minReadSize),
+		Add: func(ctx context.Context, to redis.Pipeliner) {
 			r.seal(key, s)
 			cmds = r.reader.addRead(ctx, to, key)
 		},
-		done: func(err error) {
+		Done: func(err error) {
 			if err == nil {
 				s.record, s.err = cmds.record(nil)
-				r.lastSize.Store(int64(len(s.record.blob)))
+				r.lastSize.Store(int64(len(s.record.Blob)))
 			} else {
 				r.seal(key, s) // the pipeline may have dropped the request without calling add
 				s.err = err
@@ -190,7 +190,7 @@ func (r *sharedReader) start(ctx context.Context, key string, s *sharedRead) {
 }
 
 // seal stops further callers from joining s.
-func (r *sharedReader) seal(key string, s *sharedRead) {
+func (r *SharedReader) seal(key string, s *sharedRead) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.unsent[key] == s {
@@ -199,7 +199,7 @@ func (r *sharedReader) seal(key string, s *sharedRead) {
 }
 
 // finish wakes the callers of s, whose result is set.
-func (r *sharedReader) finish(key string, s *sharedRead) {
+func (r *SharedReader) finish(key string, s *sharedRead) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if s.callers > 0 {
@@ -213,7 +213,7 @@ func (r *sharedReader) finish(key string, s *sharedRead) {
 }
 
 // leave deregisters a caller of s.
-func (r *sharedReader) leave(key string, s *sharedRead) {
+func (r *SharedReader) leave(key string, s *sharedRead) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if s.callers--; s.callers == 0 && r.answered[key] == s {
@@ -221,11 +221,11 @@ func (r *sharedReader) leave(key string, s *sharedRead) {
 	}
 }
 
-// close waits until all shared reads have finished. Later callers read directly, which starts no goroutine.
-func (r *sharedReader) close() {
+// Close waits until all shared reads have finished. Later callers read directly, which starts no goroutine.
+func (r *SharedReader) Close() {
 	r.mu.Lock()
 	r.closed = true
 	r.mu.Unlock()
 	r.starting.Wait()
-	r.pipeline.close()
+	r.pipeline.Close()
 }

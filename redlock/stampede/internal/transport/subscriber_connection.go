@@ -1,4 +1,4 @@
-package stampede
+package transport
 
 import (
 	"errors"
@@ -10,6 +10,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/redlock/stampede/internal/format"
 )
 
 // A connection is one Pub/Sub connection of a subscriber. It has two goroutines: sendRequests subscribes and unsubscribes, and
@@ -20,7 +21,7 @@ import (
 // if a request gets no reply, and repeats a subscription periodically while there is one. It does not use PING,
 // which the Redis user may not be permitted to run.
 //
-// subscriber.mu guards the fields that change.
+// Subscriber.mu guards the fields that change.
 type connection struct {
 	pubsub   *redis.PubSub
 	openedAt clock.Instant
@@ -55,15 +56,15 @@ const (
 )
 
 // run uses one connection after another, until the subscriber is closed.
-func (s *subscriber) run() {
+func (s *Subscriber) run() {
 	for attempt, backoff := 0, reconnectBackoff; s.awaitTopic(); attempt++ {
 		c := s.open()
 		s.sendRequests(c, attempt)
 		_, refused := errors.AsType[redis.Error](c.err)
 		if refused && strings.Contains(c.err.Error(), "'unsubscribe'") {
 			s.unsubscribeAfter = s.clock.Now().Add(unsubscribePause)
-		} else if refused && s.refused != nil {
-			s.refused(c.err)
+		} else if refused && s.Refused != nil {
+			s.Refused(c.err)
 		}
 		switch {
 		case refused && !c.answered:
@@ -74,12 +75,12 @@ func (s *subscriber) run() {
 			backoff = reconnectBackoff
 			continue
 		}
-		_ = clock.SleepOn(s.ctx, s.clock, backoff, nil) // returns early only on close
+		_ = clock.SleepOn(s.ctx, s.clock, backoff, nil) // returns early only on Close
 	}
 }
 
 // awaitTopic blocks until there is a topic, and reports false once the subscriber is closed.
-func (s *subscriber) awaitTopic() bool {
+func (s *Subscriber) awaitTopic() bool {
 	for s.ctx.Err() == nil {
 		s.mu.Lock()
 		topics := len(s.topics)
@@ -95,7 +96,7 @@ func (s *subscriber) awaitTopic() bool {
 	return false
 }
 
-func (s *subscriber) wakeSender() {
+func (s *Subscriber) wakeSender() {
 	select {
 	case s.wakeup <- struct{}{}:
 	default:
@@ -104,14 +105,14 @@ func (s *subscriber) wakeSender() {
 
 // wakeSenderIfIdle wakes the sender unless a request is in flight. In that case the last reply wakes it, so that all keys that
 // come and go during a round trip share one command. The caller holds s.mu.
-func (s *subscriber) wakeSenderIfIdle() {
+func (s *Subscriber) wakeSenderIfIdle() {
 	if s.conn == nil || len(s.conn.unanswered) == 0 {
 		s.wakeSender()
 	}
 }
 
 // open makes a new connection the current one. It does no I/O: go-redis connects when it sends the first request.
-func (s *subscriber) open() *connection {
+func (s *Subscriber) open() *connection {
 	c := &connection{
 		pubsub: s.client.Subscribe(s.ctx), openedAt: s.clock.Now(), dropped: make(chan struct{}),
 		subscribed: make(map[string]struct{}), unwanted: make(map[string]struct{}), unanswered: make(map[string]int),
@@ -123,7 +124,7 @@ func (s *subscriber) open() *connection {
 }
 
 // drop gives up a connection, unless that has already happened. err may be nil. The caller holds s.mu.
-func (s *subscriber) drop(c *connection, err error) {
+func (s *Subscriber) drop(c *connection, err error) {
 	if s.conn != c {
 		return
 	}
@@ -136,7 +137,7 @@ func (s *subscriber) drop(c *connection, err error) {
 
 // sendRequests connects, and then subscribes and unsubscribes as topics come and go. When it returns, the connection is closed.
 // attempt is the number of earlier connections.
-func (s *subscriber) sendRequests(c *connection, attempt int) {
+func (s *Subscriber) sendRequests(c *connection, attempt int) {
 	var (
 		receiver sync.WaitGroup
 		err      error
@@ -191,7 +192,7 @@ func (s *subscriber) sendRequests(c *connection, attempt int) {
 }
 
 // send unsubscribes first, so that the server never has more subscriptions than there were topics.
-func (s *subscriber) send(c *connection, remove, add []string) error {
+func (s *Subscriber) send(c *connection, remove, add []string) error {
 	if len(remove) > 0 {
 		if err := c.pubsub.Unsubscribe(s.canceled, remove...); err != nil {
 			return err
@@ -204,7 +205,7 @@ func (s *subscriber) send(c *connection, remove, add []string) error {
 }
 
 // nextRequests returns the channels to unsubscribe from and to subscribe to, and records the requests as sent.
-func (s *subscriber) nextRequests(c *connection) (remove, add []string) {
+func (s *Subscriber) nextRequests(c *connection) (remove, add []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.conn != c {
@@ -221,7 +222,7 @@ func (s *subscriber) nextRequests(c *connection) (remove, add []string) {
 	return remove, add
 }
 
-// take removes as many channels from a set as may be in flight, and records a request for each. The caller holds subscriber.mu.
+// take removes as many channels from a set as may be in flight, and records a request for each. The caller holds Subscriber.mu.
 func (c *connection) take(set map[string]struct{}, now clock.Instant) (channels []string, rest map[string]struct{}) {
 	for channel := range set {
 		if len(c.unanswered) >= maxUnanswered {
@@ -238,7 +239,7 @@ func (c *connection) take(set map[string]struct{}, now clock.Instant) (channels 
 	return channels, set
 }
 
-// requested records a request for a channel. The caller holds subscriber.mu.
+// requested records a request for a channel. The caller holds Subscriber.mu.
 func (c *connection) requested(channel string, now clock.Instant) {
 	if len(c.unanswered) == 0 {
 		c.waitingSince = now
@@ -248,7 +249,7 @@ func (c *connection) requested(channel string, now clock.Instant) {
 
 // checkConnection drops the connection if a request has had no reply for replyTimeout. If no request is in flight, it returns a
 // channel whose SUBSCRIBE must be repeated as a health check. again is true if another check is needed later.
-func (s *subscriber) checkConnection(c *connection) (probe []string, again bool) {
+func (s *Subscriber) checkConnection(c *connection) (probe []string, again bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(c.unanswered) > 0 {
@@ -265,11 +266,11 @@ func (s *subscriber) checkConnection(c *connection) (probe []string, again bool)
 }
 
 // receive reads what the server sends, until the connection fails or is closed.
-func (s *subscriber) receive(c *connection) {
+func (s *Subscriber) receive(c *connection) {
 	for {
 		reply, err := c.pubsub.Receive(s.canceled)
 		if m, is := reply.(*redis.Message); is {
-			s.deliver(m.Channel, decodeMessage(m.Payload, s.database))
+			s.deliver(m.Channel, format.DecodeMessage(m.Payload, s.database))
 		}
 		if !s.received(c, reply, err) {
 			return
@@ -278,7 +279,7 @@ func (s *subscriber) receive(c *connection) {
 }
 
 // received records the result of a read, and reports whether the connection is still in use.
-func (s *subscriber) received(c *connection, reply any, err error) bool {
+func (s *Subscriber) received(c *connection, reply any, err error) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	answer, isAnswer := reply.(*redis.Subscription)

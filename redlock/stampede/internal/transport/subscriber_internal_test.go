@@ -1,4 +1,4 @@
-package stampede
+package transport
 
 import (
 	"context"
@@ -13,6 +13,7 @@ import (
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
+	"github.com/quorumlock/quorumlock/redlock/stampede/internal/format"
 )
 
 // A fastClock runs 20 times as fast as the real one.
@@ -54,10 +55,10 @@ func TestSubscriber_ReplacesSilentlyDroppedConnection(t *testing.T) {
 	addr := quorumtest.RedisServer(t).Addr()
 	publisher := redis.NewClient(&redis.Options{Addr: addr})
 	t.Cleanup(func() { publisher.Close() })
-	tests := map[string]func(s *subscriber) *listener{
-		"with a new listener":  func(s *subscriber) *listener { return s.listen("b") },
-		"with an old listener": func(*subscriber) *listener { return nil },
-		"with a late listener": func(s *subscriber) *listener { time.Sleep(300 * time.Millisecond); return s.listen("b") },
+	tests := map[string]func(s *Subscriber) *Listener{
+		"with a new listener":  func(s *Subscriber) *Listener { return s.Listen("b") },
+		"with an old listener": func(*Subscriber) *Listener { return nil },
+		"with a late listener": func(s *Subscriber) *Listener { time.Sleep(300 * time.Millisecond); return s.Listen("b") },
 	}
 	for name, listen := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -67,18 +68,18 @@ func TestSubscriber_ReplacesSilentlyDroppedConnection(t *testing.T) {
 				return &blackholeConn{nc, &dropped, dialed.Add(1)}, err
 			}})
 			t.Cleanup(func() { client.Close() })
-			s := newSubscriber(client, fastClock{clock.Process()}, new(sequence))
-			defer s.close()
-			l := s.listen("a")
-			l.awaitConfirmed(t.Context(), 100*time.Second)
+			s := NewSubscriber(client, fastClock{clock.Process()}, new(Sequence))
+			defer s.Close()
+			l := s.Listen("a")
+			l.AwaitConfirmed(t.Context(), 100*time.Second)
 			dropped.Store(dialed.Load())
 			if another := listen(s); another != nil {
-				l.stop()
+				l.Stop()
 				l = another
 			}
 			testkit.Eventually(t, "the listener receives a message", func() bool {
 				publisher.Publish(t.Context(), l.channel, "X")
-				return len(l.messages) > 0
+				return len(l.Messages) > 0
 			})
 		})
 	}
@@ -90,10 +91,10 @@ func TestProveSubscriber_KeepsHealthyConnection(t *testing.T) {
 	server := quorumtest.RedisServer(t)
 	client := redis.NewClient(&redis.Options{Addr: server.Addr()})
 	t.Cleanup(func() { client.Close() })
-	s := newSubscriber(client, clock.Process(), new(sequence))
-	defer s.close()
-	l := s.listen("a")
-	l.awaitConfirmed(t.Context(), 10*time.Second)
+	s := NewSubscriber(client, clock.Process(), new(Sequence))
+	defer s.Close()
+	l := s.Listen("a")
+	l.AwaitConfirmed(t.Context(), 10*time.Second)
 	confirmed := l.topic.confirmed
 	time.Sleep(3 * replyTimeout)
 	s.mu.Lock()
@@ -109,16 +110,16 @@ func TestSubscriber_ResubscribesAfterDisconnect(t *testing.T) {
 	t.Parallel()
 	client := redis.NewClient(&redis.Options{Addr: quorumtest.RedisServer(t).Addr()})
 	t.Cleanup(func() { client.Close() })
-	s := newSubscriber(client, clock.Process(), new(sequence))
-	defer s.close()
-	l := s.listen("a")
+	s := NewSubscriber(client, clock.Process(), new(Sequence))
+	defer s.Close()
+	l := s.Listen("a")
 	for round := range 3 {
-		l.awaitConfirmed(t.Context(), 10*time.Second)
+		l.AwaitConfirmed(t.Context(), 10*time.Second)
 		testkit.Must(t, client.Publish(t.Context(), "a", "Xhello").Err())
 		select {
-		case d := <-l.messages:
-			if m := d.message; m.kind != msgInvalidated || string(m.body) != "hello" {
-				t.Errorf("round %d: got message %c%s", round, m.kind, m.body)
+		case d := <-l.Messages:
+			if m := d.Message; m.Kind != format.MsgInvalidated || string(m.Body) != "hello" {
+				t.Errorf("round %d: got message %c%s", round, m.Kind, m.Body)
 			}
 		case <-time.After(10 * time.Second):
 			t.Fatalf("round %d: no message", round)
@@ -133,7 +134,7 @@ func TestSubscriber_ResubscribesAfterDisconnect(t *testing.T) {
 			return l.topic.confirmed != before
 		})
 	}
-	l.stop()
+	l.Stop()
 	s.mu.Lock()
 	if len(s.topics) != 0 {
 		t.Errorf("there are listeners for %v, want none", s.topics)
@@ -153,10 +154,10 @@ func TestSubscriber_ForgetsChannelsThatWereNeverConfirmed(t *testing.T) {
 		return near, nil
 	}, ReadTimeout: 100 * time.Millisecond, MaxRetries: -1})
 	t.Cleanup(func() { client.Close() })
-	s := newSubscriber(client, clock.Process(), new(sequence))
-	defer s.close()
+	s := NewSubscriber(client, clock.Process(), new(Sequence))
+	defer s.Close()
 	for i := range 10 * maxUnanswered {
-		s.listen(strconv.Itoa(i)).stop()
+		s.Listen(strconv.Itoa(i)).Stop()
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -173,15 +174,15 @@ func TestSubscriber_ForgetsChannelsThatWereNeverConfirmed(t *testing.T) {
 func TestSubscriber_ConfirmsOnlyTheLastRequest(t *testing.T) {
 	client := redis.NewClient(&redis.Options{}) // never connects, because the test plays the part of the goroutines
 	t.Cleanup(func() { client.Close() })
-	s := newSubscriber(client, clock.Process(), new(sequence))
-	defer s.close()
+	s := NewSubscriber(client, clock.Process(), new(Sequence))
+	defer s.Close()
 	s.started = true
 	c := s.open()
-	l := s.listen("a")
+	l := s.Listen("a")
 	s.nextRequests(c)
-	l.stop()
+	l.Stop()
 	s.nextRequests(c)
-	l = s.listen("a")
+	l = s.Listen("a")
 	s.nextRequests(c)
 	// The fourth reply has no request, as after a reconnect by go-redis.
 	for i, want := range []bool{false, false, true, false} {
@@ -199,14 +200,14 @@ func TestSubscriber_KeepsItsConnectionWithoutPermissionToUnsubscribe(t *testing.
 	admin, client := redis.NewClient(&redis.Options{Addr: addr}), redis.NewClient(&redis.Options{Addr: addr, Username: "u", Password: "secret"})
 	t.Cleanup(func() { admin.Close(); client.Close() })
 	testkit.Must(t, admin.Do(t.Context(), "ACL", "SETUSER", "u", "on", ">secret", "+subscribe", "allchannels").Err())
-	s := newSubscriber(client, clock.Process(), new(sequence))
-	defer s.close()
-	s.listen("kept")
+	s := NewSubscriber(client, clock.Process(), new(Sequence))
+	defer s.Close()
+	s.Listen("kept")
 	connections := make(map[*connection]bool)
 	wait := func(channel int) {
-		l := s.listen(strconv.Itoa(channel))
-		defer l.stop()
-		l.awaitConfirmed(t.Context(), time.Minute)
+		l := s.Listen(strconv.Itoa(channel))
+		defer l.Stop()
+		l.AwaitConfirmed(t.Context(), time.Minute)
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		connections[s.conn] = true

@@ -1,4 +1,4 @@
-package stampede
+package transport
 
 import (
 	"testing"
@@ -18,20 +18,20 @@ func TestSubscriber_UnsubscribesAgainAMinuteAfterARefusal(t *testing.T) {
 	t.Cleanup(func() { admin.Close(); client.Close() })
 	testkit.Must(t, admin.Do(t.Context(), quorumtest.SetUser("u", "on", ">secret", "+subscribe", "&*")...).Err())
 	clk := clock.NewSkewed(clock.Process())
-	s := newSubscriber(client, clk, new(sequence))
-	defer s.close()
-	kept := s.listen("kept")
+	s := NewSubscriber(client, clk, new(Sequence))
+	defer s.Close()
+	kept := s.Listen("kept")
 	wait := func(channel string) {
-		l := s.listen(channel)
-		defer l.stop()
-		l.awaitConfirmed(t.Context(), time.Minute)
+		l := s.Listen(channel)
+		defer l.Stop()
+		l.AwaitConfirmed(t.Context(), time.Minute)
 	}
 	isGone := func(channel string) func() bool {
 		return func() bool { return admin.PubSubNumSub(t.Context(), channel).Val()[channel] == 0 }
 	}
 	wait("refused")
 	testkit.Eventually(t, "the refusal has ended the connection", isGone("refused"))
-	kept.awaitConfirmed(t.Context(), time.Minute)
+	kept.AwaitConfirmed(t.Context(), time.Minute)
 	testkit.Must(t, admin.Do(t.Context(), "ACL", "SETUSER", "u", "+unsubscribe").Err())
 	wait("idle")
 	clk.Suspend(time.Minute)

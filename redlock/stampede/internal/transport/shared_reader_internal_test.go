@@ -1,4 +1,4 @@
-package stampede
+package transport
 
 import (
 	"context"
@@ -102,16 +102,16 @@ func noDial(context.Context, string, string) (net.Conn, error) {
 	return nil, errors.New("this test has no network")
 }
 
-func sharedReaderOn(t *testing.T, client redis.UniversalClient) *sharedReader {
+func sharedReaderOn(t *testing.T, client redis.UniversalClient) *SharedReader {
 	t.Helper()
-	s := newShards(client, clock.Process())
-	r := newSharedReader(newReader(s))
-	t.Cleanup(func() { s.close(); r.close(); client.Close() })
+	s := NewShards(client, clock.Process())
+	r := NewSharedReader(NewReader(s))
+	t.Cleanup(func() { s.Close(); r.Close(); client.Close() })
 	return r
 }
 
 // withFakeServer runs test in a synctest bubble, with a reader whose data server has the value "old".
-func withFakeServer(t *testing.T, test func(*testing.T, *sharedReader, *fakeServer)) {
+func withFakeServer(t *testing.T, test func(*testing.T, *SharedReader, *fakeServer)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		// The address is never dialed. It is numeric because go-redis looks up host names, which a bubble does not allow.
@@ -129,11 +129,11 @@ type readResult struct {
 }
 
 // startRead reads a key in a goroutine, and returns once the call has blocked or returned.
-func startRead(ctx context.Context, r *sharedReader, key string) <-chan readResult {
+func startRead(ctx context.Context, r *SharedReader, key string) <-chan readResult {
 	got := make(chan readResult, 1)
 	go func() {
-		rec, err := r.read(ctx, key)
-		got <- readResult{rec.blob, err}
+		rec, err := r.Read(ctx, key)
+		got <- readResult{rec.Blob, err}
 	}()
 	synctest.Wait()
 	return got
@@ -141,7 +141,7 @@ func startRead(ctx context.Context, r *sharedReader, key string) <-chan readResu
 
 // occupySenders starts enough reads of the key "k" that the next read has to wait in the queue: one read that its caller
 // sends directly, and one shared read for each of the maxSenders goroutines that send pipelines.
-func occupySenders(ctx context.Context, r *sharedReader) {
+func occupySenders(ctx context.Context, r *SharedReader) {
 	for range 1 + maxSenders {
 		startRead(ctx, r, "k")
 	}
@@ -157,7 +157,7 @@ func wantValue(t *testing.T, got <-chan readResult, want string) []byte {
 }
 
 func TestRead_DoesNotShareReadThatWasAlreadySent(t *testing.T) {
-	withFakeServer(t, func(t *testing.T, r *sharedReader, node *fakeServer) {
+	withFakeServer(t, func(t *testing.T, r *SharedReader, node *fakeServer) {
 		direct, shared := startRead(t.Context(), r, "k"), startRead(t.Context(), r, "k")
 		node.set("new")
 		later := startRead(t.Context(), r, "k")
@@ -171,14 +171,14 @@ func TestRead_DoesNotShareReadThatWasAlreadySent(t *testing.T) {
 func TestSharedRead_CallersOfHotKeyStayTogether(t *testing.T) {
 	// With one processor, the order of the goroutines does not depend on the load of the machine.
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
-	withFakeServer(t, func(t *testing.T, r *sharedReader, node *fakeServer) {
+	withFakeServer(t, func(t *testing.T, r *SharedReader, node *fakeServer) {
 		const callers, rounds = 16, 300
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		for range callers {
 			go func() {
 				for ctx.Err() == nil {
-					_, _ = r.read(ctx, "k")
+					_, _ = r.Read(ctx, "k")
 				}
 			}()
 		}
@@ -197,7 +197,7 @@ func TestSharedRead_CallersOfHotKeyStayTogether(t *testing.T) {
 
 func TestSharedRead_NobodyReadsDirectlyWhileItsCallersWakeUp(t *testing.T) {
 	for asleep, want := range []readRole{0: readsFirst, 1: startsShared} {
-		r, s := newSharedReader(reader{}), &sharedRead{callers: 1 + asleep, done: make(chan struct{})}
+		r, s := NewSharedReader(Reader{}), &sharedRead{callers: 1 + asleep, done: make(chan struct{})}
 		r.finish("k", s)
 		r.leave("k", s)
 		if got, _ := r.assignRole("k"); got != want {
@@ -207,7 +207,7 @@ func TestSharedRead_NobodyReadsDirectlyWhileItsCallersWakeUp(t *testing.T) {
 }
 
 func TestSharedRead_GivesEachCallerItsOwnBytes(t *testing.T) {
-	withFakeServer(t, func(t *testing.T, r *sharedReader, node *fakeServer) {
+	withFakeServer(t, func(t *testing.T, r *SharedReader, node *fakeServer) {
 		occupySenders(t.Context(), r)
 		var callers []<-chan readResult
 		for range 10 {
@@ -226,7 +226,7 @@ func TestSharedRead_GivesEachCallerItsOwnBytes(t *testing.T) {
 }
 
 func TestSharedRead_SurvivesCancellationOfFirstCaller(t *testing.T) {
-	withFakeServer(t, func(t *testing.T, r *sharedReader, node *fakeServer) {
+	withFakeServer(t, func(t *testing.T, r *SharedReader, node *fakeServer) {
 		occupySenders(t.Context(), r)
 		ctx, cancel := context.WithCancelCause(t.Context())
 		first, second, shutdown := startRead(ctx, r, "k"), startRead(t.Context(), r, "k"), errors.New("shutdown")
@@ -240,7 +240,7 @@ func TestSharedRead_SurvivesCancellationOfFirstCaller(t *testing.T) {
 }
 
 func TestSharedRead_IsNotStartedWithCanceledContext(t *testing.T) {
-	withFakeServer(t, func(t *testing.T, r *sharedReader, node *fakeServer) {
+	withFakeServer(t, func(t *testing.T, r *SharedReader, node *fakeServer) {
 		startRead(t.Context(), r, "k")
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
@@ -254,7 +254,7 @@ func TestSharedRead_IsNotStartedWithCanceledContext(t *testing.T) {
 }
 
 func TestRead_SendsItsOwnReadWhenSharedReadsAreStalled(t *testing.T) {
-	withFakeServer(t, func(t *testing.T, r *sharedReader, node *fakeServer) {
+	withFakeServer(t, func(t *testing.T, r *SharedReader, node *fakeServer) {
 		occupySenders(t.Context(), r)
 		defer node.hang()()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
@@ -271,7 +271,7 @@ func TestRead_SendsItsOwnReadWhenSharedReadsAreStalled(t *testing.T) {
 }
 
 // occupyWithKeys starts reads of as many different keys as it takes to make the read of a further key wait in the queue.
-func occupyWithKeys(ctx context.Context, r *sharedReader) {
+func occupyWithKeys(ctx context.Context, r *SharedReader) {
 	for i := range maxDirect + maxSenders {
 		startRead(ctx, r, "occupied"+strconv.Itoa(i))
 	}
@@ -284,7 +284,7 @@ func TestRead_SharesRoundTripsBetweenKeysUnlessValuesAreLarge(t *testing.T) {
 		"large values": {minReadSize + 1, maxDirect + maxSenders + further},
 	} {
 		t.Run(name, func(t *testing.T) {
-			withFakeServer(t, func(t *testing.T, r *sharedReader, node *fakeServer) {
+			withFakeServer(t, func(t *testing.T, r *SharedReader, node *fakeServer) {
 				value := strings.Repeat("x", tc.size)
 				node.set(value)
 				startRead(t.Context(), r, "k")
@@ -306,7 +306,7 @@ func TestRead_SharesRoundTripsBetweenKeysUnlessValuesAreLarge(t *testing.T) {
 }
 
 func TestRead_ReadsOtherKeysDirectlyOnlyWhileSharedReadIsStalled(t *testing.T) {
-	withFakeServer(t, func(t *testing.T, r *sharedReader, node *fakeServer) {
+	withFakeServer(t, func(t *testing.T, r *SharedReader, node *fakeServer) {
 		occupyWithKeys(t.Context(), r)
 		release, began := node.hang(), time.Now()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
@@ -330,7 +330,7 @@ func TestRead_ReadsOtherKeysDirectlyOnlyWhileSharedReadIsStalled(t *testing.T) {
 }
 
 func TestSharedRead_QueuedCallersGetServerErrorImmediately(t *testing.T) {
-	withFakeServer(t, func(t *testing.T, r *sharedReader, node *fakeServer) {
+	withFakeServer(t, func(t *testing.T, r *SharedReader, node *fakeServer) {
 		occupySenders(t.Context(), r)
 		first, second, timeout := startRead(t.Context(), r, "k"), startRead(t.Context(), r, "k"), errors.New("i/o timeout")
 		if trips := len(node.replyToAll(timeout)); trips != 1+maxSenders {
@@ -352,7 +352,7 @@ func TestSharedRead_QueuedCallersGetServerErrorImmediately(t *testing.T) {
 func TestSharedRead_QueuedCallersSurviveOneDeadConnection(t *testing.T) {
 	timeout := errors.New("i/o timeout")
 	for replyAfter, want := range map[time.Duration]error{time.Millisecond: timeout, 900 * time.Millisecond: nil} {
-		withFakeServer(t, func(t *testing.T, r *sharedReader, node *fakeServer) {
+		withFakeServer(t, func(t *testing.T, r *SharedReader, node *fakeServer) {
 			occupyWithKeys(t.Context(), r)
 			trips := node.take()
 			startRead(t.Context(), r, "a")
@@ -378,7 +378,7 @@ func TestSharedRead_LimitsValuesPerRoundTripByCountAndSize(t *testing.T) {
 		"large values": {size: maxRequestBytes / 2, keys: 8, most: 2},
 	} {
 		t.Run(name, func(t *testing.T) {
-			withFakeServer(t, func(t *testing.T, r *sharedReader, node *fakeServer) {
+			withFakeServer(t, func(t *testing.T, r *SharedReader, node *fakeServer) {
 				node.set(strings.Repeat("x", tc.size))
 				startRead(t.Context(), r, "k")
 				node.replyToAll(nil)
@@ -394,10 +394,10 @@ func TestSharedRead_LimitsValuesPerRoundTripByCountAndSize(t *testing.T) {
 }
 
 func TestSharedRead_CloseWaitsForReadInFlight(t *testing.T) {
-	withFakeServer(t, func(t *testing.T, r *sharedReader, node *fakeServer) {
+	withFakeServer(t, func(t *testing.T, r *SharedReader, node *fakeServer) {
 		startRead(t.Context(), r, "k")
 		shared, closed := startRead(t.Context(), r, "k"), make(chan struct{})
-		go func() { r.close(); close(closed) }()
+		go func() { r.Close(); close(closed) }()
 		if synctest.Wait(); isClosed(closed) {
 			t.Error("Close returned while a shared read was in flight")
 		}

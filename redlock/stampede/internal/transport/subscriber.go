@@ -1,4 +1,4 @@
-package stampede
+package transport
 
 import (
 	"context"
@@ -8,24 +8,25 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/redlock/stampede/internal/format"
 	"github.com/quorumlock/quorumlock/redlock/stampede/internal/memory"
 )
 
-// A subscriber receives announcements (Pub/Sub messages with the result of a load) for any number of keys over one
+// A Subscriber receives announcements (Pub/Sub messages with the result of a load) for any number of keys over one
 // connection, and passes them to waiters and to the local tier. Announcements made while the connection is down are lost, so
 // waiters must also poll. This file has the channels and their receivers, and subscriber_connection.go has the connection.
 //
 // Invariant: a channel is confirmed only after the server has answered the last request for it on the current
 // connection.
-type subscriber struct {
+type Subscriber struct {
 	client   redis.UniversalClient
 	database int
 	clock    clock.Clock
-	sequence *sequence
-	// refused is called if the server replies with an error. It may be nil, and is set before the first subscription.
-	refused  func(error)
+	sequence *Sequence
+	// Refused is called if the server replies with an error. It may be nil, and is set before the first subscription.
+	Refused  func(error)
 	wakeup   chan struct{}   // signals sendRequests that there may be requests to send
-	ctx      context.Context // canceled by close
+	ctx      context.Context // canceled by Close
 	cancel   context.CancelFunc
 	canceled context.Context // already canceled, for calls that must not connect
 	running  sync.WaitGroup
@@ -44,32 +45,32 @@ type subscriber struct {
 // A topic is one channel and its receivers.
 type topic struct {
 	confirmed chan struct{} // closed once the server has confirmed the subscription
-	listeners map[*listener]struct{}
+	listeners map[*Listener]struct{}
 	// began has the moments at which the listeners heard of the start of loads, by their marks.
-	began map[string]seq
+	began map[string]Seq
 	// watcher is the key's place in the local tier, or nil.
 	watcher memory.Watcher
 }
 
-// A listener receives the Pub/Sub messages that announce the results of one key's loads.
-type listener struct {
-	subscriber *subscriber
+// A Listener receives the Pub/Sub messages that announce the results of one key's loads.
+type Listener struct {
+	subscriber *Subscriber
 	channel    string
 	topic      *topic
-	messages   chan delivery // holds the latest message that was not read
+	Messages   chan Delivery // holds the latest message that was not read
 }
 
-// A delivery is a message as a listener receives it.
-type delivery struct {
-	message message
-	// began is when this process heard that the load of a msgFenced began, or 0 if it did not.
-	began seq
+// A Delivery is a message as a listener receives it.
+type Delivery struct {
+	Message format.Message
+	// Began is when this process heard that the load of a MsgFenced began, or 0 if it did not.
+	Began Seq
 }
 
-func newSubscriber(client redis.UniversalClient, clk clock.Clock, order *sequence) *subscriber {
-	s := &subscriber{
+func NewSubscriber(client redis.UniversalClient, clk clock.Clock, order *Sequence) *Subscriber {
+	s := &Subscriber{
 		client:           client,
-		database:         databaseOf(client),
+		database:         format.DatabaseOf(client),
 		clock:            clk,
 		sequence:         order,
 		unsubscribeAfter: clock.Never,
@@ -84,22 +85,22 @@ func newSubscriber(client redis.UniversalClient, clk clock.Clock, order *sequenc
 	return s
 }
 
-// listen subscribes to a channel. The caller must call [listener.stop].
-func (s *subscriber) listen(channel string) *listener {
+// Listen subscribes to a channel. The caller must call [Listener.Stop].
+func (s *Subscriber) Listen(channel string) *Listener {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	t := s.openTopic(channel)
 	if t.listeners == nil {
-		t.listeners, t.began = make(map[*listener]struct{}), make(map[string]seq)
+		t.listeners, t.began = make(map[*Listener]struct{}), make(map[string]Seq)
 	}
-	l := &listener{subscriber: s, channel: channel, topic: t, messages: make(chan delivery, 1)}
+	l := &Listener{subscriber: s, channel: channel, topic: t, Messages: make(chan Delivery, 1)}
 	t.listeners[l] = struct{}{}
 	s.wakeSender() // at once, because a caller waits for the confirmation
 	return l
 }
 
-// stop removes the listener.
-func (l *listener) stop() {
+// Stop removes the listener.
+func (l *Listener) Stop() {
 	s := l.subscriber
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -109,8 +110,8 @@ func (l *listener) stop() {
 	s.closeTopic(l.channel, l.topic)
 }
 
-// watch subscribes to a channel for the local tier, until stop is called. A channel has at most one watcher.
-func (s *subscriber) watch(channel string, w memory.Watcher) (stop func()) {
+// Watch subscribes to a channel for the local tier, until stop is called. A channel has at most one watcher.
+func (s *Subscriber) Watch(channel string, w memory.Watcher) (stop func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	t := s.openTopic(channel)
@@ -126,7 +127,7 @@ func (s *subscriber) watch(channel string, w memory.Watcher) (stop func()) {
 }
 
 // openTopic returns the topic of a channel, and subscribes to it if it is new. The caller holds s.mu.
-func (s *subscriber) openTopic(channel string) *topic {
+func (s *Subscriber) openTopic(channel string) *topic {
 	if t := s.topics[channel]; t != nil {
 		return t
 	}
@@ -149,7 +150,7 @@ func (s *subscriber) openTopic(channel string) *topic {
 }
 
 // closeTopic unsubscribes from a channel if its topic has no receiver left. The caller holds s.mu.
-func (s *subscriber) closeTopic(channel string, t *topic) {
+func (s *Subscriber) closeTopic(channel string, t *topic) {
 	if len(t.listeners) > 0 || t.watcher != nil || s.topics[channel] != t {
 		return
 	}
@@ -164,7 +165,7 @@ func (s *subscriber) closeTopic(channel string, t *topic) {
 
 // confirmIfAnswered confirms a topic if the server has answered its SUBSCRIBE and all earlier requests for its channel. The
 // caller holds s.mu, and there is a connection.
-func (s *subscriber) confirmIfAnswered(channel string) {
+func (s *Subscriber) confirmIfAnswered(channel string) {
 	t := s.topics[channel]
 	if !has(s.conn.subscribed, channel) || s.conn.unanswered[channel] > 0 || isClosed(t.confirmed) {
 		return
@@ -176,7 +177,7 @@ func (s *subscriber) confirmIfAnswered(channel string) {
 }
 
 // unconfirm records that a channel has lost its subscription, and needs a new one. The caller holds s.mu.
-func (s *subscriber) unconfirm(channel string) {
+func (s *Subscriber) unconfirm(channel string) {
 	s.unsent[channel] = struct{}{}
 	t := s.topics[channel]
 	if isClosed(t.confirmed) {
@@ -187,8 +188,8 @@ func (s *subscriber) unconfirm(channel string) {
 	}
 }
 
-// awaitConfirmed blocks until the server has confirmed the subscription, but no longer than timeout.
-func (l *listener) awaitConfirmed(ctx context.Context, timeout time.Duration) {
+// AwaitConfirmed blocks until the server has confirmed the subscription, but no longer than timeout.
+func (l *Listener) AwaitConfirmed(ctx context.Context, timeout time.Duration) {
 	l.subscriber.mu.Lock()
 	confirmed := l.topic.confirmed
 	l.subscriber.mu.Unlock()
@@ -201,20 +202,20 @@ func (l *listener) awaitConfirmed(ctx context.Context, timeout time.Duration) {
 	}
 }
 
-// foundByPolling replaces the connection if a waiter has found a value that no message has announced. go-redis does not
+// FoundByPolling replaces the connection if a waiter has found a value that no message has announced. go-redis does not
 // move subscriptions at a failover, so the connection may lead to a former primary that still answers. The message may
 // also just be late, so a connection younger than replyTimeout is kept.
-func (l *listener) foundByPolling() {
+func (l *Listener) FoundByPolling() {
 	s := l.subscriber
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(l.messages) == 0 && isClosed(l.topic.confirmed) && s.conn != nil && s.clock.Now().Sub(s.conn.openedAt) >= replyTimeout {
+	if len(l.Messages) == 0 && isClosed(l.topic.confirmed) && s.conn != nil && s.clock.Now().Sub(s.conn.openedAt) >= replyTimeout {
 		s.drop(s.conn, nil)
 	}
 }
 
 // deliver passes a message to all receivers of a channel.
-func (s *subscriber) deliver(channel string, m message) {
+func (s *Subscriber) deliver(channel string, m format.Message) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	t := s.topics[channel]
@@ -227,17 +228,17 @@ func (s *subscriber) deliver(channel string, m message) {
 	if len(t.listeners) == 0 {
 		return
 	}
-	d := delivery{message: m}
-	switch m.kind {
-	case msgBegan:
+	d := Delivery{Message: m}
+	switch m.Kind {
+	case format.MsgBegan:
 		if len(t.began) >= maxBegan {
 			clear(t.began)
 		}
-		t.began[string(m.body)] = s.sequence.next()
+		t.began[string(m.Body)] = s.sequence.Next()
 		return
-	case msgFenced:
-		d.began = t.began[markOf(m.body)]
-		delete(t.began, markOf(m.body))
+	case format.MsgFenced:
+		d.Began = t.began[format.MarkOf(m.Body)]
+		delete(t.began, format.MarkOf(m.Body))
 	}
 	for l := range t.listeners {
 		l.deliver(d)
@@ -245,34 +246,34 @@ func (s *subscriber) deliver(channel string, m message) {
 }
 
 // notify tells a watcher about a message, unless the message says that the stored value is still the same.
-func notify(w memory.Watcher, m message) {
-	switch m.kind {
-	case msgBegan, msgFailed:
-	case msgValue:
-		f, _ := decodeFrame(m.body) // after an error the mark is 0, which stands for any write
-		w.Changed(f.mark)
+func notify(w memory.Watcher, m format.Message) {
+	switch m.Kind {
+	case format.MsgBegan, format.MsgFailed:
+	case format.MsgValue:
+		f, _ := format.DecodeFrame(m.Body) // after an error the mark is 0, which stands for any write
+		w.Changed(f.Mark)
 	default:
 		w.Changed(0)
 	}
 }
 
-// maxBegan limits topic.began, in which loads stay that end without a msgFenced.
+// maxBegan limits topic.began, in which loads stay that end without a MsgFenced.
 const maxBegan = 64
 
-// deliver replaces the message that the listener has not read yet. The caller holds subscriber.mu.
-func (l *listener) deliver(d delivery) {
+// deliver replaces the message that the listener has not read yet. The caller holds Subscriber.mu.
+func (l *Listener) deliver(d Delivery) {
 	select {
-	case unread := <-l.messages:
-		if unread.began != 0 && d.message.kind == msgInvalidated { // an invalidation does not concern the calls that may use this value
+	case unread := <-l.Messages:
+		if unread.Began != 0 && d.Message.Kind == format.MsgInvalidated { // an invalidation does not concern the calls that may use this value
 			d = unread
 		}
 	default:
 	}
-	l.messages <- d // never blocks: the buffer was just emptied, and only one goroutine sends
+	l.Messages <- d // never blocks: the buffer was just emptied, and only one goroutine sends
 }
 
-// close stops the goroutines and waits for them. Further calls of close also wait.
-func (s *subscriber) close() {
+// Close stops the goroutines and waits for them. Further calls of Close also wait.
+func (s *Subscriber) Close() {
 	s.mu.Lock()
 	s.closed = true
 	s.mu.Unlock()
