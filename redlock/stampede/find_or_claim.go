@@ -3,13 +3,11 @@ package stampede
 import (
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/internal/layer"
-	"github.com/quorumlock/quorumlock/redlock/internal/notice"
 	"github.com/quorumlock/quorumlock/redlock/stampede/internal/format"
 	"github.com/quorumlock/quorumlock/redlock/stampede/internal/transport"
 )
@@ -99,107 +97,6 @@ func (c *Cache[V]) tryClaim(ctx context.Context, t task[V], f foundValue[V], fir
 		c.wg.Go(cl.dropIfUnused)
 	}
 	return cl, out
-}
-
-// maxLockAttempts is how many locks a Cache tries to get at once. Replies from the lock nodes must be processed within the
-// node timeout, and a busy process could miss that timeout if it made many more attempts at once.
-const maxLockAttempts = 128
-
-// lockNodes is the name under which Cache.lockBreaker tracks the lock nodes, all together.
-const lockNodes = "lock nodes"
-
-// acquire waits for one of c.lockSlots, and then tries once to get the lock, unless the lock nodes are skipped.
-//
-// The first attempt for a key of GetOrLoadMany checks whether another caller has already claimed the key on the data server,
-// and if so does not try the lock. Without that check, two processes that need the same keys would send twice as many
-// requests to the lock nodes.
-func (c *Cache[V]) acquire(ctx context.Context, t task[V], first bool) (*redlock.Lease, error) {
-	select {
-	case c.lockSlots <- struct{}{}:
-		defer func() { <-c.lockSlots }()
-	case <-ctx.Done():
-	}
-	if ctx.Err() != nil {
-		return nil, ctx.Err()
-	}
-	if err := c.lockBreaker.Skips(lockNodes); err != nil && !t.force {
-		return nil, err
-	}
-	if first && t.batch != nil && c.skipsData(t) == nil && c.data.isClaimed(ctx, t.names) {
-		return nil, redlock.ErrHeld
-	}
-	if t.flight != nil {
-		// Finish the attempt even if all callers leave. Otherwise callers with short deadlines would keep the Cache from
-		// noticing that the lock nodes hang.
-		detached, cancel := c.detach(ctx, 0)
-		defer cancel(nil)
-		ctx = detached
-	}
-	lease, err := c.tryLock(ctx, t)
-	if isLockOutage(err) && ctx.Err() == nil {
-		c.lockBreaker.Failed(lockNodes, err, c.lockProbe(t))
-	} else if err == nil {
-		c.lockBreaker.Replied(lockNodes)
-	}
-	return lease, err
-}
-
-// isLockOutage reports whether err means that too many lock nodes have failed. Nodes in quarantine have not: they refuse at
-// once, so skipping them would save no time.
-func isLockOutage(err error) bool {
-	return errors.Is(err, redlock.ErrNoQuorum) && !errors.Is(err, redlock.ErrBusy) && !isQuarantine(err)
-}
-
-// lockProbe returns a probe that acquires and releases the lock of a task. It needs no permission that a load does not need.
-func (c *Cache[V]) lockProbe(t task[V]) transport.Probe {
-	return func(ctx context.Context) error {
-		lease, err := c.tryLock(ctx, t)
-		if err == nil {
-			_ = lease.Release(context.WithoutCancel(ctx)) // on failure, the lease expires
-		} else if isLockOutage(err) {
-			return err
-		}
-		return nil
-	}
-}
-
-// lockError converts the error of a lock attempt into the error of the call. It returns nil if the call may continue: with
-// the lease or, if there is no quorum and the policy is not [FailClosed], without a lease.
-func (c *Cache[V]) lockError(ctx context.Context, t task[V], err error) error {
-	switch {
-	case err == nil, errors.Is(err, redlock.ErrHeld):
-		return err
-	case c.closeCtx.Err() != nil:
-		return ErrClosed
-	case ctx.Err() != nil: // the attempt was canceled, so err does not mean that the lock nodes failed
-		return fmt.Errorf("stampede: locking %q: %w", t.key, context.Cause(ctx))
-	case !errors.Is(err, redlock.ErrNoQuorum):
-		return fmt.Errorf("stampede: locking %q: %w", t.key, err)
-	}
-	t.by.reportError(t.key, "lock", err)
-	if t.settings.unavailable == FailClosed {
-		return fmt.Errorf("%w: locking %q: %w", ErrUnavailable, t.key, err)
-	}
-	return nil
-}
-
-// maxBusyBackoff is the longest backoff before a lock attempt is retried after [redlock.ErrBusy].
-const maxBusyBackoff = 640 * time.Millisecond
-
-// tryLock tries to get the lock. If this process is too busy to reach the lock nodes in time, tryLock retries with backoff
-// for about a second. Loading without a lease instead would add even more work.
-func (c *Cache[V]) tryLock(ctx context.Context, t task[V]) (*redlock.Lease, error) {
-	opts := layer.OwnLease(ctx, redlock.WithTTL(t.settings.lockTTL), redlock.WithHomeFirst(), redlock.WithoutClockProbes(), layer.BackgroundHooks)
-	for backoff := minPollInterval; ; backoff *= 2 {
-		lease, err := c.locker.TryAcquire(notice.LeaveToCaller(ctx), t.names.lock, opts...)
-		if err != nil && t.settings.lockTTL > layer.LongestTTL(c.locker) {
-			return nil, fmt.Errorf("WithLockTTL: %w", err)
-		}
-		if !errors.Is(err, redlock.ErrBusy) || backoff > maxBusyBackoff {
-			return lease, err
-		}
-		_ = clock.SleepOn(ctx, c.cfg.clock, backoff, nil) // if ctx is canceled, the next TryAcquire reports it
-	}
 }
 
 // writeClaim writes the claim to the data server, unless a usable value has been stored meanwhile. valid is true if the claim

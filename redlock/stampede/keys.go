@@ -3,6 +3,7 @@ package stampede
 import (
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"strings"
 )
 
@@ -15,6 +16,12 @@ func namesOf(prefix, key string) names {
 	// Build all names with one allocation, because this runs on every cache hit.
 	all, n := base+":v"+base+":l"+base+":e"+base+":n", len(base)+2
 	return names{value: all[:n], claim: all[n : 2*n], failed: all[2*n : 3*n], channel: all[3*n:], lock: all[:len(base)]}
+}
+
+// probeNames returns the names of a new key that no application uses, for requests that only test a server. The Redis user needs no
+// further permission for them.
+func probeNames(prefix string) names {
+	return namesOf(prefix, fmt.Sprintf("probe-%016x", rand.Uint64()))
 }
 
 func checkKey(key string) error {

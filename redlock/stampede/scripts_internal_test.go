@@ -52,7 +52,9 @@ func TestScripts_WriteNothingWhenACommandIsDenied(t *testing.T) {
 				forgotten := admin.ScriptFlush(t.Context()).Err() // so that the client has to send the script again
 				return errors.Join(forgotten, admin.MSet(t.Context(), n.claim, "5-mine", n.failed, "an older error").Err())
 			}
-			scripttest.AllOrNothing(t, admin, prepare, func(ctx context.Context, c *redis.Client) error { return call(ctx, newData(c, clock.Process())) })
+			scripttest.AllOrNothing(t, admin, prepare, func(ctx context.Context, c *redis.Client) error {
+				return call(ctx, newData(c, clock.Process(), DefaultPrefix))
+			})
 		})
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -15,17 +14,17 @@ import (
 const (
 	// maxFailures is the number of consecutive failures after which a server is skipped.
 	maxFailures = 3
-	// probeInterval is the pause between two probes of a server.
-	probeInterval = 100 * time.Millisecond
-	// forgetFailuresAfter is how long failures are remembered for a server that is neither used nor probed, such as a server
-	// that has left its Cluster.
-	forgetFailuresAfter = time.Minute
+	// The pause after a failed probe doubles from minProbePause to maxProbePause, so that a short outage is also over soon.
+	minProbePause = 2 * time.Millisecond
+	maxProbePause = 100 * time.Millisecond
 )
 
-// A Breaker is a circuit breaker for any number of servers. After maxFailures consecutive failures, calls skip the server
-// instead of waiting for it, and a goroutine probes it until it replies again.
+// A Breaker is a circuit breaker for any number of servers. From the first failure on, a goroutine probes the server until it
+// replies again. After maxFailures consecutive failures of requests or probes, calls skip the server instead of waiting for it.
 //
-// Invariant: a server is skipped only while it is being probed, so that no call has to find out that the server is back.
+// Invariants:
+//   - A failure counts only if its request was sent after the previous failure. Requests that fail together are one event.
+//   - A server is skipped only while it is being probed, so that no call has to find out that the server is back.
 type Breaker struct {
 	clock  clock.Clock
 	ctx    context.Context // canceled by Close
@@ -33,22 +32,31 @@ type Breaker struct {
 	probes sync.WaitGroup
 	// troubled is true while servers has an entry. It keeps cache hits away from mu.
 	troubled atomic.Bool
+	// epoch is the current Epoch. It is changed only with mu held.
+	epoch atomic.Uint64
 
-	mu      sync.Mutex
+	mu sync.Mutex
+	// servers has the servers that are being probed.
 	servers map[string]*troubledServer
 }
 
-// A troubledServer is a server whose last request got no reply.
+// An Epoch is the number of failures that a Breaker has counted. It shows whether a request was sent before or after a failure.
+type Epoch uint64
+
+// A troubledServer is a server that is being probed.
 type troubledServer struct {
+	// failures is the number of failures since the last reply.
 	failures int
-	err      error         // the last failure
-	at       clock.Instant // time of the last request that got no reply
-	probing  bool
+	// err is the last of these failures, and since is the epoch that it began.
+	err   error
+	since Epoch
 }
 
-// A Probe sends a request to a server, and returns an error if the server is still unavailable.
+// A Probe sends a request to a server, and returns an error if the server is still unavailable. The result must not depend on the
+// key of a request that has failed, or that key alone could keep the server skipped.
 type Probe func(ctx context.Context) error
 
+// NewBreaker returns a Breaker that skips no server. The caller must call [Breaker.Close].
 func NewBreaker(clk clock.Clock) *Breaker {
 	b := &Breaker{clock: clk, servers: make(map[string]*troubledServer)}
 	b.ctx, b.cancel = context.WithCancel(context.Background())
@@ -62,7 +70,7 @@ func (b *Breaker) Skips(server string) error {
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if s := b.servers[server]; s != nil && s.probing && s.failures >= maxFailures {
+	if s := b.servers[server]; s != nil && s.failures >= maxFailures {
 		return skipError{s.err}
 	}
 	return nil
@@ -79,6 +87,9 @@ func isSkipped(err error) bool {
 	return is
 }
 
+// Epoch returns the current epoch. Call it before sending a request whose failure goes to [Breaker.Failed].
+func (b *Breaker) Epoch() Epoch { return Epoch(b.epoch.Load()) }
+
 // Replied records that the server works.
 func (b *Breaker) Replied(server string) {
 	if !b.troubled.Load() {
@@ -89,62 +100,57 @@ func (b *Breaker) Replied(server string) {
 	if s := b.servers[server]; s != nil {
 		s.failures = 0
 	}
-	now := b.clock.Now()
-	maps.DeleteFunc(b.servers, func(_ string, s *troubledServer) bool {
-		return !s.probing && (s.failures == 0 || now.Sub(s.at) > forgetFailuresAfter)
-	})
-	b.troubled.Store(len(b.servers) > 0)
 }
 
-// Failed records a failure that no caller has caused.
-func (b *Breaker) Failed(server string, err error, p Probe) {
+// Failed records the failure of a request that was sent in the given epoch, and starts to probe the server.
+func (b *Breaker) Failed(server string, sent Epoch, err error, p Probe) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	s := b.track(server)
-	if s.failures, s.err = s.failures+1, err; s.failures >= maxFailures {
-		b.startProbing(server, s, p)
+	if b.ctx.Err() != nil {
+		return
 	}
-}
-
-// suspect records that a caller's deadline passed before the server replied. That is no failure, because the deadline may
-// have been too short. But if all callers have such deadlines, only a probe can find out that the server hangs.
-func (b *Breaker) suspect(server string, p Probe) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.startProbing(server, b.track(server), p)
-}
-
-// track returns the state of a server that has just not replied. The caller holds b.mu.
-func (b *Breaker) track(server string) *troubledServer {
 	s := b.servers[server]
 	if s == nil {
 		s = &troubledServer{}
 		b.servers[server] = s
 		b.troubled.Store(true)
+		b.probes.Go(func() { b.probe(server, p) })
 	}
-	s.at = b.clock.Now()
-	return s
+	b.count(s, sent, err)
 }
 
-// startProbing probes a server until it replies, unless a goroutine already does. The caller holds b.mu.
-func (b *Breaker) startProbing(server string, s *troubledServer, p Probe) {
-	if s.probing || b.ctx.Err() != nil {
-		return
+// suspect is Failed for an error that may concern only one caller or one connection. It counts only as the first failure, so further
+// requests or the probes have to confirm it.
+func (b *Breaker) suspect(server string, err error, p Probe) { b.Failed(server, 0, err, p) }
+
+// count counts a failure, unless its request was already in flight at the previous one. The caller holds b.mu.
+func (b *Breaker) count(s *troubledServer, sent Epoch, err error) {
+	if s.failures == 0 || sent >= s.since {
+		s.failures, s.err, s.since = s.failures+1, err, Epoch(b.epoch.Add(1))
 	}
-	s.probing = true
-	b.probes.Go(func() {
-		for clock.SleepOn(b.ctx, b.clock, probeInterval, nil) == nil {
-			err := p(b.ctx)
-			if err == nil {
-				break
-			}
-			b.Failed(server, err, p)
+}
+
+// probe probes a server until it has replied to a probe or to another request.
+func (b *Breaker) probe(server string, p Probe) {
+	for pause := minProbePause; ; pause = min(2*pause, maxProbePause) {
+		sent := b.Epoch()
+		if b.isBack(server, sent, p(b.ctx)) || clock.SleepOn(b.ctx, b.clock, pause, nil) != nil {
+			return
 		}
-		b.mu.Lock()
-		s.probing = false
-		b.mu.Unlock()
-		b.Replied(server)
-	})
+	}
+}
+
+// isBack records the result of a probe, and reports whether the server works again.
+func (b *Breaker) isBack(server string, sent Epoch, err error) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if s := b.servers[server]; err != nil && s.failures > 0 {
+		b.count(s, sent, err)
+		return false
+	}
+	delete(b.servers, server)
+	b.troubled.Store(len(b.servers) > 0)
+	return true
 }
 
 // Close ends the probes and waits for them. Afterwards no server is skipped.
@@ -153,4 +159,8 @@ func (b *Breaker) Close() {
 	b.cancel()
 	b.mu.Unlock()
 	b.probes.Wait()
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	clear(b.servers)
+	b.troubled.Store(false)
 }

@@ -67,6 +67,7 @@ const (
 	maxRequestBytes = 1 << 20
 )
 
+// NewPipeline returns a Pipeline that reports its round trips to s. The caller must call [Pipeline.Close].
 func NewPipeline(s Shards) *Pipeline {
 	p := &Pipeline{client: s.client, shards: s, queues: make(map[*redis.Client]*requestQueue)}
 	p.idle.L = &p.mu
@@ -131,9 +132,9 @@ func (p *Pipeline) send(server *redis.Client, q *requestQueue) {
 		if len(requests) > 1 {
 			ctx = context.WithoutCancel(ctx)
 		}
-		sent := time.Now()
+		sent, epoch := time.Now(), p.shards.Epoch()
 		replied, err := p.exchange(ctx, requests)
-		p.shards.Observe(ctx, requests[0].Key, err)
+		p.shards.Observe(ctx, epoch, requests[0].Key, err)
 		for _, r := range requests {
 			if replied {
 				r.Done(nil)
@@ -143,7 +144,7 @@ func (p *Pipeline) send(server *redis.Client, q *requestQueue) {
 		}
 		if !IsNoReply(err) {
 			p.recordReply(q)
-		} else if layer.EndOf(ctx) == nil { // a caller's timeout does not mean that the server is down
+		} else if layer.EndOf(ctx) == nil && !isReset(err) { // neither a caller's timeout nor a reset means that the server is down
 			for _, r := range p.dropWaiting(q, sent) {
 				r.Done(err)
 			}

@@ -21,6 +21,7 @@ type Reader struct {
 	ChecksTTL bool
 }
 
+// NewReader returns a Reader that reports its round trips to s.
 func NewReader(s Shards) Reader { return Reader{client: s.client, shards: s} }
 
 // A Record is what the data server has for a key.
@@ -40,9 +41,10 @@ type Record struct {
 func (r Reader) Read(ctx context.Context, key string) (Record, error) {
 	pipe := r.client.Pipeline()
 	cmds := r.addRead(ctx, pipe, key)
+	sent := r.shards.Epoch()
 	_, err := redisscript.Exec(ctx, r.client, pipe)
 	rec, err := cmds.record(err)
-	r.shards.Observe(ctx, key, err)
+	r.shards.Observe(ctx, sent, key, err)
 	return rec, err
 }
 
@@ -84,13 +86,14 @@ func (r Reader) readChunk(ctx context.Context, keys []string) ([]Record, []error
 			cmds[i] = r.addRead(ctx, pipe, key)
 		}
 	}
+	sent := r.shards.Epoch()
 	_, err := redisscript.Exec(ctx, r.client, pipe)
 	for i := range keys {
 		if errs[i] == nil {
 			records[i], errs[i] = cmds[i].record(err)
 		}
 	}
-	r.shards.observeAll(ctx, keys, errs)
+	r.shards.observeAll(ctx, sent, keys, errs)
 	return records, errs
 }
 

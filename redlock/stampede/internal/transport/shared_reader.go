@@ -77,6 +77,7 @@ const maxDirect = 8
 // values are much larger than the last value that was read.
 const minReadSize = maxRequestBytes / firstChunkSize
 
+// NewSharedReader returns a SharedReader that reads as r does. The caller must call [SharedReader.Close].
 func NewSharedReader(r Reader) *SharedReader {
 	p := NewPipeline(r.shards)
 	p.yields = true
