@@ -20,6 +20,7 @@ func (c *Cache[V]) awaitFlight(ctx context.Context, t *task[V], f foundValue[V])
 	if fl == nil {
 		return outcome[V]{err: ErrClosed}
 	}
+	c.subscriber.Sync(t.names.channel) // shows which messages are newer than this call
 	if !first {
 		t.batch.decided(t.key) // the call that started the flight loads the key, not this batch
 	}

@@ -17,7 +17,7 @@ func TestClaimScript_GrantsLoadUnlessNewerValueCachedErrorOrOtherLoaderExists(t 
 	t.Parallel()
 	client := redis.NewClient(&redis.Options{Addr: quorumtest.RedisServer(t).Addr()})
 	t.Cleanup(func() { client.Close() })
-	d, n := newData(client, clock.Process(), DefaultPrefix), namesOf(DefaultPrefix, "k")
+	d, n := newData(client, clock.Process(), DefaultPrefix, nil), namesOf(DefaultPrefix, "k")
 	value := format.Frame{Mark: 4, Fresh: time.Minute, Hard: time.Minute}.Encode()
 	tests := map[string]struct {
 		value  []byte

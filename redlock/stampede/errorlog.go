@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/quorumlock/quorumlock/internal/usercode"
 	"github.com/quorumlock/quorumlock/redlock"
 	"github.com/quorumlock/quorumlock/redlock/internal/layer"
 	"github.com/quorumlock/quorumlock/redlock/internal/notice"
@@ -56,6 +57,18 @@ func (c *Cache[V]) logStaleServed(key string, err error) {
 			c.staleWarnings.Warn("stampede: a load takes longer than its callers can wait, so they get the stale value until it expires: "+
 				"check the source", "key", key)
 		}
+	})
+}
+
+// logPublishRefused logs, once, that a write was not announced. The write has succeeded, so this is no event for the Error hook, and only
+// other processes would notice it.
+func (c *Cache[V]) logPublishRefused(reply string) {
+	if c.publishWarned.Swap(true) {
+		return
+	}
+	c.hookCalls.Call(func() {
+		usercode.Logger(c.cfg.log).Warn("stampede: the cache's Redis user may not publish, so other processes wait longer for loads, "+
+			"and with WithLocal serve old values: grant it PUBLISH on the cache's channels", "channels", c.cfg.prefix+"*", "err", reply)
 	})
 }
 

@@ -112,7 +112,7 @@ func (c *Cache[V]) writeClaim(ctx context.Context, t task[V], cl *Claim[V], seen
 		return c.dataFailed(t, "claim", err), false
 	}
 	for {
-		sent := c.cfg.clock.Now()
+		sent, asOf := c.cfg.clock.Now(), c.sequence.Next()
 		reply, err := c.data.claim(context.WithoutCancel(ctx), t.names, cl.id, cl.mark, seen, t.settings.lockTTL)
 		if err != nil {
 			if transport.IsNoReply(err) {
@@ -130,7 +130,7 @@ func (c *Cache[V]) writeClaim(ctx context.Context, t task[V], cl *Claim[V], seen
 			return outcome[V]{err: redlock.ErrHeld}, false
 		}
 		f := c.classify(t, reply.record, nil)
-		if out := t.outcomeOf(f, sent); out.known() {
+		if out := t.outcomeOf(f, sent, asOf); out.known() {
 			return out, false
 		}
 		seen = f.mark
@@ -138,13 +138,13 @@ func (c *Cache[V]) writeClaim(ctx context.Context, t task[V], cl *Claim[V], seen
 }
 
 // outcomeOf returns the outcome for a value that another caller has stored, or the zero outcome if the task cannot use the
-// value. sent is when the value was requested.
-func (t task[V]) outcomeOf(f foundValue[V], sent clock.Instant) outcome[V] {
+// value. sent and asOf are when the value was requested.
+func (t task[V]) outcomeOf(f foundValue[V], sent clock.Instant, asOf transport.Seq) outcome[V] {
 	if t.force || f.err != nil || f.freshness != fresh && f.freshness != early {
 		return outcome[V]{}
 	}
 	f.entry.Source = Waited
 	out := f.outcome(t.key)
-	out.usableUntil = usableUntil(sent, f.frame.Fresh-f.entry.Age)
+	out.asOf, out.usableUntil = asOf, usableUntil(sent, f.frame.Fresh-f.entry.Age)
 	return out
 }

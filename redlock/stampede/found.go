@@ -50,7 +50,7 @@ func (c *Cache[V]) lookUp(ctx context.Context, t task[V]) foundValue[V] {
 	if local == nil || t.force {
 		return c.read(ctx, t)
 	}
-	if f := local.find(t.by, t.key, &t.settings); f.local {
+	if f := local.find(ctx, t.by, t.key, &t.settings); f.local {
 		return f
 	}
 	ticket := local.beginRead(t.key)
@@ -67,7 +67,7 @@ func (c *Cache[V]) lookUpMany(ctx context.Context, tasks []task[V]) []foundValue
 	)
 	for i := range tasks {
 		t := &tasks[i]
-		if found[i] = local.find(t.by, t.key, &t.settings); !found[i].local {
+		if found[i] = local.find(ctx, t.by, t.key, &t.settings); !found[i].local {
 			unread, tickets = append(unread, t.names.value), append(tickets, local.beginRead(t.key))
 		}
 	}

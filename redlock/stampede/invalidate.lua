@@ -5,9 +5,9 @@
 -- KEYS[2]  claim                     ARGV[2]  message
 -- KEYS[3]  the last load's error
 --
--- Returns the number of keys deleted.
+-- Returns 1, or the text of the error if only PUBLISH has failed.
 --
 -- Retry-safe: a retry finds fewer keys to delete.
-local gone = redis.call('DEL', KEYS[1], KEYS[2], KEYS[3])
-redis.pcall('PUBLISH', ARGV[1], ARGV[2])
-return gone
+redis.call('DEL', KEYS[1], KEYS[2], KEYS[3])
+local published = redis.pcall('PUBLISH', ARGV[1], ARGV[2])
+return type(published) == 'table' and published.err or 1

@@ -31,12 +31,14 @@ func newLocalTier[V any](c *Cache[V]) *localTier[V] {
 		return nil
 	}
 	c.subscriber.Refused = func(err error) { c.reportLater("", "subscribe", err) }
-	return &localTier[V]{cache: c, copies: memory.New[localValue[V]](memory.Config{
+	copies := memory.New[localValue[V]](memory.Config{
 		Capacity: c.cfg.local.entries, MaxAge: c.cfg.local.maxAge, Clock: c.cfg.clock,
 		Subscribe: func(key string, w memory.Watcher) func() {
 			return c.subscriber.Watch(namesOf(c.cfg.prefix, key).channel, w)
 		},
-	})}
+	})
+	c.subscriber.CaughtUp = copies.CaughtUp
+	return &localTier[V]{cache: c, copies: copies}
 }
 
 // usedBy returns l, or nil if a call that begins now must not get a copy because its context is nil or done.
@@ -48,8 +50,11 @@ func (l *localTier[V]) usedBy(ctx context.Context) *localTier[V] {
 }
 
 // find returns a copy that may be served without asking the data server, or the zero foundValue.
-func (l *localTier[V]) find(by caller, key string, s *settings) foundValue[V] {
-	if l == nil {
+//
+// A call from a loader gets none. A copy may be slightly old, and what the loader makes of it would be stored as current, for all
+// processes and a whole TTL.
+func (l *localTier[V]) find(ctx context.Context, by caller, key string, s *settings) foundValue[V] {
+	if l == nil || scopeOf(ctx) != nil {
 		return foundValue[V]{}
 	}
 	if f, trust := l.get(by, key, s); trust == memory.Current && f.freshness != overdue {
@@ -83,19 +88,23 @@ func (l *localTier[V]) beginRead(key string) (ticket memory.Ticket[localValue[V]
 
 // endRead keeps what the data server has for a key, and returns what the call should use: f or, if the read has failed, a copy.
 func (l *localTier[V]) endRead(ctx context.Context, t task[V], ticket memory.Ticket[localValue[V]], f foundValue[V]) foundValue[V] {
-	switch {
-	case l == nil:
-	case f.err != nil:
+	if l == nil {
+		return f
+	}
+	if f.err != nil {
 		return l.duringOutage(ctx, t, f)
-	case f.freshness == missing, f.replaced:
-		l.copies.EndRead(ticket, nil)
-	default:
+	}
+	var value *memory.Copy[localValue[V]]
+	if f.freshness != missing && !f.replaced {
 		header, entry := f.frame, f.entry
 		header.Payload, entry.Source = nil, Hit
-		l.copies.EndRead(ticket, &memory.Copy[localValue[V]]{
+		value = &memory.Copy[localValue[V]]{
 			Value: localValue[V]{header, f.mark, func(caller) (Entry[V], error) { return entry, nil }},
-			TTL:   header.Hard - entry.Age, Grace: t.settings.staleIfError,
-		})
+			Write: header.Mark, TTL: header.Hard - entry.Age, Grace: t.settings.staleIfError,
+		}
+	}
+	if since := l.cache.sequence.Next(); l.copies.EndRead(ticket, value) {
+		l.cache.subscriber.Expect(t.names.channel, since)
 	}
 	return f
 }
@@ -123,8 +132,9 @@ func (l *localTier[V]) beginWrite(key string, mark uint64) (ticket memory.Ticket
 	return ticket
 }
 
-// endWrite replaces the copy of a key with the value of a write, whose encoded frame is blob.
-func (l *localTier[V]) endWrite(key string, ticket memory.Ticket[localValue[V]], s settings, blob []byte) {
+// endWrite replaces the copy of a key with the value of a write, whose encoded frame is blob. mark is the mark that the data
+// server now has, or 0 if the value was not sent there.
+func (l *localTier[V]) endWrite(key string, ticket memory.Ticket[localValue[V]], mark uint64, s settings, blob []byte) {
 	f, err := format.DecodeFrame(blob)
 	if l == nil || err != nil || s.expired() {
 		l.forget(key)
@@ -134,7 +144,7 @@ func (l *localTier[V]) endWrite(key string, ticket memory.Ticket[localValue[V]],
 	header.Payload = nil
 	l.copies.EndWrite(key, ticket, &memory.Copy[localValue[V]]{
 		Value: localValue[V]{header, format.MarkOf(blob), l.decodeLazily(f)},
-		TTL:   f.Hard, Grace: s.staleIfError,
+		Write: mark, TTL: f.Hard, Grace: s.staleIfError,
 	})
 }
 
@@ -173,7 +183,7 @@ func (l *localTier[V]) endLoad(t task[V], ticket memory.Ticket[localValue[V]], l
 		}
 	}
 	w.frame.Mark = format.RandomMark // the load has no token
-	l.endWrite(t.key, ticket, w.settings, w.encode(l.cache.random()))
+	l.endWrite(t.key, ticket, 0, w.settings, w.encode(l.cache.random()))
 }
 
 // forget deletes the copy of a key, and keeps running reads and writes from leaving another.

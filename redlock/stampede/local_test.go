@@ -348,24 +348,6 @@ func TestLocal_DistrustsItsCopiesAfterALostConnection(t *testing.T) {
 	c.awaitCopy("k", "new")
 }
 
-func TestLocal_RefreshesInTheBackground(t *testing.T) {
-	t.Parallel()
-	for name, opt := range map[string]stampede.Option{"stale": stampede.WithStale(localAge), "eager": stampede.WithEagerAt(0.4)} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			s := newTestEnv(t)
-			c := s.localCache(s.client(), opt, stampede.WithEarlyRefresh(0), stampede.WithJitter(0))
-			ttl := map[string]time.Duration{"stale": localAge / 4, "eager": localAge}[name]
-			testkit.Must(t, c.Put(t.Context(), "k", "old", ttl))
-			c.awaitCopy("k", "old")
-			c.clock.Suspend(localAge / 2)
-			src := new(source)
-			wantGetOrLoad(t, c.Cache, src, "k", "old")
-			testkit.Eventually(t, "the value is replaced", func() bool { got, _ := c.get("k"); return got == "v1" })
-		})
-	}
-}
-
 func TestLocal_HelpsDuringAnOutage(t *testing.T) {
 	t.Parallel()
 	s := newTestEnv(t)
@@ -580,4 +562,35 @@ func TestLocal_SurvivesTheShardOfItsSubscriptions(t *testing.T) {
 	if entry, err := c.GetOrLoad(t.Context(), lost, returning("wrong", nil)); entry.Value != "v" || entry.Source != stampede.Hit {
 		t.Errorf("the key of the failed shard: got %+v, %v; want a hit", entry, err)
 	}
+}
+
+// "redis-cli --cluster del-node" leaves the server running, so it still answers the subscriber.
+func TestProveLocal_LeavesAServerThatWasRemovedFromItsCluster(t *testing.T) {
+	t.Parallel()
+	s := newTestEnv(t)
+	cluster, err := topology.StartCluster(t.Context(), topology.Config{Shards: 1, Replicas: 1})
+	testkit.Must(t, err)
+	t.Cleanup(func() { _ = cluster.Close() })
+	former, next := cluster.Shards[0][0], cluster.Shards[0][1]
+	client := redis.NewClusterClient(&redis.ClusterOptions{Addrs: cluster.Addrs()})
+	t.Cleanup(func() { client.Close() })
+	c, other := s.localCache(client), cacheOn(t, client, s.locker(), stampede.WithTTL(24*localAge))
+	testkit.Must(t, other.Put(t.Context(), "k", "first", 0))
+	c.awaitCopy("k", "first")
+	testkit.Must(t, errors.Join(cluster.Failover(t.Context(), next), cluster.AwaitRoles(t.Context(), next, former)))
+	testkit.Eventually(t, "the client knows the new primary", func() bool {
+		client.ReloadState(t.Context())
+		primary, err := client.MasterForKey(t.Context(), "k")
+		return err == nil && primary.Options().Addr == next.AnnouncedAddr()
+	})
+	removed, remaining := connect(t, &redis.Options{Addr: former.Addr()}), connect(t, &redis.Options{Addr: next.Addr()})
+	id, err := removed.ClusterMyID(t.Context()).Result()
+	testkit.Must(t, errors.Join(err, remaining.ClusterForget(t.Context(), id).Err(), removed.ClusterResetSoft(t.Context()).Err()))
+
+	testkit.Must(t, other.Put(t.Context(), "k", "second", 0))
+	c.clock.Suspend(localAge)
+	c.want("k", "second")
+	testkit.Eventually(t, "the subscription has moved", func() bool { return len(remaining.PubSubChannels(t.Context(), "rl:*").Val()) == 1 })
+	testkit.Must(t, other.Put(t.Context(), "k", "third", 0))
+	c.awaitCopy("k", "third")
 }

@@ -13,8 +13,8 @@ type outcome[V any] struct {
 	absent bool
 	// retry is true if there is no result and the call must start again.
 	retry bool
-	// asOf is the last moment at which the result is known to have been current, or 0 if it still is. A call that began
-	// later must not use the result, because the key may have been invalidated in between.
+	// asOf is a moment at or after which the result is known to have been current, or 0 if any call may use it. A call that
+	// began later must not use the result, because the key may have been invalidated in between.
 	asOf transport.Seq
 	// usableUntil, unless it is 0, is when a result from another process may have become too old; see usableUntil.
 	usableUntil clock.Instant

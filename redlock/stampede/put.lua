@@ -6,7 +6,7 @@
 -- KEYS[3]  the last load's error     ARGV[3]  channel
 --                                    ARGV[4]  message
 --
--- Returns 1.
+-- Returns 1, or the text of the error if only PUBLISH has failed.
 --
 -- Retry-safe: a retry stores the same value once more.
 --
@@ -17,5 +17,5 @@ if redis.acl_check_cmd and not redis.acl_check_cmd('DEL', KEYS[2], KEYS[3]) then
 end
 redis.call('SET', KEYS[1], ARGV[1], 'PX', ARGV[2])
 redis.call('DEL', KEYS[2], KEYS[3])
-redis.pcall('PUBLISH', ARGV[3], ARGV[4])
-return 1
+local published = redis.pcall('PUBLISH', ARGV[3], ARGV[4])
+return type(published) == 'table' and published.err or 1

@@ -53,7 +53,7 @@ func TestScripts_WriteNothingWhenACommandIsDenied(t *testing.T) {
 				return errors.Join(forgotten, admin.MSet(t.Context(), n.claim, "5-mine", n.failed, "an older error").Err())
 			}
 			scripttest.AllOrNothing(t, admin, prepare, func(ctx context.Context, c *redis.Client) error {
-				return call(ctx, newData(c, clock.Process(), DefaultPrefix))
+				return call(ctx, newData(c, clock.Process(), DefaultPrefix, func(string) {}))
 			})
 		})
 	}

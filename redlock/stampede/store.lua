@@ -8,8 +8,9 @@
 --                                    ARGV[4]  channel
 --                                    ARGV[5]  message
 --
--- Returns 1  stored, or only announced if the TTL is 0 or -1
---         0  refused: the claim has expired, was deleted, or belongs to a later load
+-- Returns 1     stored, or only announced if the TTL is 0 or -1
+--         text  stored, but PUBLISH has failed with this error
+--         0     refused: the claim has expired, was deleted, or belongs to a later load
 --
 -- Retry-safe: a retry finds that the stored value has the same mark (the load's ID) as ARGV[2], and returns 1. If the ACL
 -- forbids PUBLISH, the value is still stored, and waiters find it when they poll.
@@ -30,5 +31,5 @@ elseif ARGV[3] ~= '-1' then
   redis.call('SET', KEYS[1], ARGV[2], 'PX', ARGV[3])
 end
 redis.call('DEL', KEYS[2], KEYS[3])
-redis.pcall('PUBLISH', ARGV[4], ARGV[5])
-return 1
+local published = redis.pcall('PUBLISH', ARGV[4], ARGV[5])
+return type(published) == 'table' and published.err or 1

@@ -23,8 +23,8 @@ type waiter[V any] struct {
 	// caughtUp is the earliest time at which an unread message can have been published: that of the latest poll, unless the
 	// process has stalled.
 	caughtUp clock.Instant
-	// announced is true once the waiter has received a message.
-	announced bool
+	// lastPoll is when the latest poll was sent, or 0.
+	lastPoll transport.Seq
 	// unusable is true once another process has loaded a value that this process cannot decode or cannot be sent.
 	unusable bool
 }
@@ -53,7 +53,7 @@ func (w *waiter[V]) await(ctx context.Context) outcome[V] {
 		w.listener.AwaitConfirmed(ctx, t.settings.fallback)
 	}
 	for slept := false; ; slept = true {
-		out, claimTTL := w.poll(ctx, slept)
+		out, claimTTL := w.poll(ctx)
 		if out.known() || w.loadsAlone() || slept && claimTTL == 0 {
 			return out
 		}
@@ -64,9 +64,10 @@ func (w *waiter[V]) await(ctx context.Context) outcome[V] {
 }
 
 // poll reads the key. It returns an outcome if there is one, and otherwise the remaining TTL of the other loader's claim.
-func (w *waiter[V]) poll(ctx context.Context, slept bool) (out outcome[V], claimTTL time.Duration) {
+func (w *waiter[V]) poll(ctx context.Context) (out outcome[V], claimTTL time.Duration) {
 	c, t := w.cache, w.task
-	sent := c.cfg.clock.Now()
+	sent, previous := c.cfg.clock.Now(), w.lastPoll
+	w.lastPoll = c.sequence.Next()
 	if sent.Sub(w.caughtUp) <= w.maxPollGap() { // after a stall, old messages may still be in the socket
 		w.caughtUp = sent
 	}
@@ -79,8 +80,8 @@ func (w *waiter[V]) poll(ctx context.Context, slept bool) (out outcome[V], claim
 	}
 	f := c.classify(t, r, err)
 	w.unusable = w.unusable || f.undecodable
-	if out = t.outcomeOf(f, sent); out.known() && slept && !w.announced {
-		w.listener.FoundByPolling()
+	if out = t.outcomeOf(f, sent, w.lastPoll); out.known() && previous != 0 {
+		c.subscriber.Expect(t.names.channel, previous)
 	}
 	return out, claimTTL
 }
@@ -114,12 +115,13 @@ func (w *waiter[V]) sleep(ctx context.Context, d time.Duration) outcome[V] {
 	case <-ctx.Done():
 		return outcome[V]{err: context.Cause(ctx)}
 	case d := <-w.listener.Messages:
-		w.announced = true
 		return w.handleMessage(ctx, d)
 	}
 }
 
 // handleMessage returns the result that a message carries, or the zero outcome if the waiter has to read the key again.
+//
+// Invariant: no call gets a result that was published before the call began, because the key may have been changed in between.
 func (w *waiter[V]) handleMessage(ctx context.Context, d transport.Delivery) outcome[V] {
 	t, m := w.task, d.Message
 	switch {
@@ -127,22 +129,23 @@ func (w *waiter[V]) handleMessage(ctx context.Context, d transport.Delivery) out
 		if d.Began == 0 || t.flight == nil || t.settings.onFenced == Reread || t.force && !w.cache.isGone(ctx, t, anyMark) {
 			break
 		}
-		out := w.decode(m)
-		out.asOf, out.fenced = d.Began, out.known()
+		out := w.decode(m, d.Began)
+		out.fenced = out.known()
 		return out
-	case t.force:
+	case t.force, d.After < w.listener.Since:
 	case m.Kind == format.MsgFailed:
-		return outcome[V]{err: &LoadError{Key: t.key, Err: errors.New(format.ParseFailure(string(m.Body)).Reason), Remote: true}}
+		reason := errors.New(format.ParseFailure(string(m.Body)).Reason)
+		return outcome[V]{err: &LoadError{Key: t.key, Err: reason, Remote: true}, asOf: d.After}
 	case m.Kind == format.MsgValue:
-		return w.decode(m)
+		return w.decode(m, d.After)
 	case m.Kind == format.MsgUnusable:
 		w.unusable = true
 	}
 	return outcome[V]{}
 }
 
-// decode returns the result in a message, or the zero outcome if the result cannot be decoded.
-func (w *waiter[V]) decode(m format.Message) outcome[V] {
+// decode returns the result in a message for the calls from before asOf, or the zero outcome if the result cannot be decoded.
+func (w *waiter[V]) decode(m format.Message, asOf transport.Seq) outcome[V] {
 	c, key := w.cache, w.task.key
 	f, err := format.DecodeFrame(m.Body)
 	var entry Entry[V]
@@ -158,7 +161,7 @@ func (w *waiter[V]) decode(m format.Message) outcome[V] {
 	if left <= time.Millisecond { // the value is probably not stored, so reading again would cost another load
 		left = w.maxPollGap()
 	}
-	out.usableUntil = usableUntil(w.caughtUp, left)
+	out.asOf, out.usableUntil = asOf, usableUntil(w.caughtUp, left)
 	return out
 }
 

@@ -51,7 +51,7 @@ func (c *Cache[V]) store(ctx context.Context, key string, n names, claim string,
 	blob := w.encode(c.random())
 	ticket := c.local.beginWrite(key, w.frame.Mark)
 	if stored, err = c.send(ctx, n, claim, w, blob); stored && err == nil {
-		c.local.endWrite(key, ticket, w.settings, blob)
+		c.local.endWrite(key, ticket, w.frame.Mark, w.settings, blob)
 	} else {
 		c.local.forget(key)
 	}

@@ -1,9 +1,11 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"net"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -25,6 +27,30 @@ type localInstance struct {
 	maxAge time.Duration
 	// answers and failures count the calls, and localHits the answers from memory.
 	answers, failures, localHits atomic.Int64
+	// late is true while notifications are delayed.
+	late atomic.Bool
+}
+
+// A lateConn delays what it receives by up to 200 ms while late is true, if it is a Pub/Sub connection of a cache.
+type lateConn struct {
+	net.Conn
+	late       *atomic.Bool
+	subscribed atomic.Bool
+}
+
+func (c *lateConn) Write(p []byte) (int, error) {
+	if bytes.Contains(p, []byte("subscribe")) && bytes.Contains(p, []byte(Prefix)) {
+		c.subscribed.Store(true)
+	}
+	return c.Conn.Write(p)
+}
+
+func (c *lateConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	if c.subscribed.Load() && c.late.Load() {
+		time.Sleep(rand.N(100 * time.Millisecond)) // what arrives meanwhile waits for this pause and the next
+	}
+	return n, err
 }
 
 // A versionedRow is a row of the source, whose value is its version.
@@ -58,8 +84,11 @@ func (r *versionedRow) check(t *testing.T, c *localInstance) int64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for i := len(r.changes) - 1; i >= 0 && r.changes[i].version > got; i-- {
-		// A call that has waited may get a message that was in transit, with or without a local tier.
-		if change := r.changes[i]; entry.Source != stampede.Waited && (began.Sub(change.at) > c.maxAge || change.by == c && began.After(change.at)) {
+		change, allowed := r.changes[i], c.maxAge
+		if change.by == c || entry.Source != stampede.Hit { // only a copy may be old, and only after a change by another Cache
+			allowed = 0
+		}
+		if began.Sub(change.at) > allowed {
 			t.Errorf("%s: the instance with the age %v got %+v, %v after version %d; its own change: %v",
 				r.key, c.maxAge, entry, began.Sub(change.at), change.version, change.by == c)
 		}
@@ -92,9 +121,9 @@ func (r *versionedRow) change(t *testing.T, released *peer, instances []*localIn
 }
 
 // Two instances with a local tier read a few rows all the time. They and an instance of the last release change the rows at random,
-// while connections are killed, and before and after a Sentinel failover. No check depends on how fast a message is: each instance
-// must read its own writes at once, and all others within its age. The age of one instance is longer than the test, so only
-// notifications can bring it up to date, which it must be after each burst of changes.
+// while connections are killed and notifications are late, and before and after a Sentinel failover. No check depends on how fast a
+// message is: each instance must read its own writes at once, and all others within its age. The age of one instance is longer than
+// the test, so only notifications can bring it up to date, which it must be after each burst of changes.
 func TestProveLocalTier_KeepsItsGuaranteeBesideTheRelease(t *testing.T) {
 	bursts := 30
 	if testkit.FullRun() {
@@ -123,6 +152,9 @@ func TestProveLocalTier_KeepsItsGuaranteeBesideTheRelease(t *testing.T) {
 		at.Data = "redis://" + primary.Addr()
 		released, admin := startReleased(t, at), connect(t, primary.Addr())
 		for range bursts {
+			for _, c := range instances {
+				c.late.Store(rand.IntN(4) == 0)
+			}
 			for range 1 + rand.IntN(5) {
 				if rand.IntN(20) == 0 {
 					testkit.Must(t, admin.ClientKillByFilter(ctx, "TYPE", []string{"pubsub", "normal"}[rand.IntN(2)]).Err())
@@ -161,12 +193,21 @@ func awaitLocalHits(t *testing.T, instances []*localInstance, rows []*versionedR
 
 func newLocalInstance(t *testing.T, data *topology.Sentinel, at Addresses, maxAge time.Duration) *localInstance {
 	t.Helper()
-	client := redis.NewFailoverClient(&redis.FailoverOptions{MasterName: topology.MasterName, SentinelAddrs: data.Addrs(), DialerRetries: 1})
+	c := &localInstance{maxAge: maxAge}
+	client := redis.NewFailoverClient(&redis.FailoverOptions{
+		MasterName: topology.MasterName, SentinelAddrs: data.Addrs(), DialerRetries: 1,
+		Dialer: func(ctx context.Context, network, addr string) (net.Conn, error) {
+			conn, err := new(net.Dialer).DialContext(ctx, network, addr)
+			if err != nil {
+				return nil, err
+			}
+			return &lateConn{Conn: conn, late: &c.late}, nil
+		},
+	})
 	t.Cleanup(func() { _ = client.Close() })
 	locker, err := redlock.Open(t.Context(), at.Nodes)
 	testkit.Must(t, err)
 	t.Cleanup(func() { _ = locker.Close() })
-	c := &localInstance{maxAge: maxAge}
 	c.Cache, err = stampede.New[string](client, locker, stampede.WithPrefix(Prefix), stampede.WithTTL(time.Hour), stampede.WithLocal(10, maxAge),
 		stampede.WithHooks(stampede.Hooks{Error: func(stampede.ErrorEvent) {}, Hit: func(e stampede.HitEvent) {
 			if e.Local {

@@ -18,7 +18,7 @@ var cacheWorkloads = []workload{
 // cached reads two keys that expire often, one that does not, and one that is invalidated. The cache hides many faults by loading,
 // so a load of the lasting key counts as a failure, and so does a value that is much older than its invalidation.
 func cached(name string, opts ...stampede.Option) workload {
-	return workload{name: name, unit: ttl, data: true, open: true, start: func(c *client) {
+	return workload{name: name, unit: ttl, data: true, start: func(c *client) {
 		cache := must(stampede.New[int64](c.data, c.locker, opts...))
 		c.owned = append(c.owned, cache)
 		get := func(key string, fresh time.Duration, load func() int64) (int64, error) {

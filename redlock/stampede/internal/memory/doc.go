@@ -10,7 +10,9 @@
 //     ticket and copy alone.
 //  3. A copy is [Current] only if the key's subscription was confirmed before the ticket was taken, and has lasted since. Every
 //     change that the copy does not include is then announced on that subscription.
-//  4. No copy is more than a [Fallback] after the maximum age, and none is returned after its TTL. This rule needs no
+//  4. A copy is Current only for [MaxUnheard] after a time up to which all notifications have arrived. Each hit checks that, because
+//     the goroutine that receives them may not have run yet, as after a freeze of the process.
+//  5. No copy is more than a [Fallback] after the maximum age, and none is returned after its TTL. This rule needs no
 //     notification, so it holds if notifications are lost without a sign.
 //
 // slot.go has these rules, and tier.go limits the number of keys.

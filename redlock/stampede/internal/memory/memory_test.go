@@ -21,6 +21,8 @@ const (
 type fixture struct {
 	*memory.Tier[string]
 	clock *clock.Skewed
+	// unannounced is the result of the last EndRead of play.
+	unannounced bool
 
 	mu       sync.Mutex
 	watchers map[string]memory.Watcher
@@ -73,15 +75,17 @@ func (f *fixture) play(t *testing.T, script string) string {
 	for step := range strings.SplitSeq(script, ", ") {
 		verb, arg, _ := strings.Cut(step, " ")
 		id, value := uint64((arg + "\x00")[0]), &memory.Copy[string]{Value: arg, TTL: ttl, Grace: grace}
+		value.Write = id
 		d, _ := time.ParseDuration(arg)
 		do := map[string]func(){
 			"admit":   func() { f.BeginRead("k") },
-			"confirm": func() { f.watcher("k").Subscribed() },
+			"confirm": func() { f.watcher("k").Subscribed(); f.CaughtUp(f.clock.Now()) },
+			"answer":  func() { f.CaughtUp(f.clock.Now().Add(-d)) },
 			"cut":     func() { f.watcher("k").Unsubscribed() },
 			"notify":  func() { f.watcher("k").Changed(id) },
 			"read":    func() { tickets[arg] = f.BeginRead("k") },
-			"found":   func() { f.EndRead(tickets[arg], value) },
-			"missed":  func() { f.EndRead(tickets[arg], nil) },
+			"found":   func() { f.unannounced = f.EndRead(tickets[arg], value) },
+			"missed":  func() { f.unannounced = f.EndRead(tickets[arg], nil) },
 			"write":   func() { tickets[arg] = f.BeginWrite("k", id) },
 			"wrote":   func() { f.EndWrite("k", tickets[arg], value) },
 			"forget":  func() { f.Forget("k") },
@@ -132,7 +136,11 @@ func TestTier_TrustsACopyOnlyAsFarAsTheRulesAllow(t *testing.T) {
 		"two writes in order":                 {ready + "write w, write x, wrote w, wrote x", "none"},
 		"two writes out of order":             {ready + "write w, write x, wrote x, wrote w", "none"},
 		"admitted again during the write":     {ready + "write w, evict, admit, confirm, read a, found a, wrote w", "none"},
-		"just young enough":                   {ready + "read a, sleep 9999ms, found a", "a"},
+		"just young enough":                   {ready + "read a, sleep 9999ms, found a, answer", "a"},
+		"unheard just briefly enough":         {ready + "read a, found a, sleep 2999ms", "a"},
+		"unheard for too long":                {ready + "read a, found a, suspend 3s", "a unwatched"},
+		"an answer to an old request":         {ready + "read a, found a, sleep 5s, answer 3s", "a unwatched"},
+		"an answer to a recent request":       {ready + "read a, found a, sleep 5s, answer 1s", "a"},
 		"the age counts from the ticket":      {ready + "read a, sleep 6s, found a, sleep 4s", "a as a fallback"},
 		"the grace ends":                      {ready + "read a, found a, sleep 15s", "none"},
 		"the TTL counts from the ticket":      {ready + "ttl 2s, read a, sleep 1s, found a, sleep 1s", "none"},
@@ -145,6 +153,27 @@ func TestTier_TrustsACopyOnlyAsFarAsTheRulesAllow(t *testing.T) {
 					t.Errorf("after %s: got %q, want %q", test.script, got, test.want)
 				}
 			})
+		})
+	}
+}
+
+func TestEndRead_ReportsOnlyAChangeThatShouldHaveBeenAnnounced(t *testing.T) {
+	const watched = "admit, confirm, read a, found a, sleep 11s, "
+	for script, want := range map[string]bool{
+		watched + "read b, found b":                         true,
+		watched + "read b, missed b":                        true,
+		watched + "read a, found a":                         false,
+		watched + "notify, read b, found b":                 false,
+		watched + "read b, notify, found b":                 false,
+		watched + "cut, confirm, read b, found b":           false,
+		"ttl 5s, " + watched + "read b, missed b":           false,
+		"read a, found a, confirm, read b, found b":         false,
+		"admit, confirm, write w, wrote w, read b, found b": true,
+	} {
+		inBubble(t, 1, func(t *testing.T, f *fixture) {
+			if f.play(t, script); f.unannounced != want {
+				t.Errorf("after %s: EndRead returned %v", script, f.unannounced)
+			}
 		})
 	}
 }

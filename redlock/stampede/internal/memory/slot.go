@@ -8,6 +8,9 @@ import (
 	"github.com/quorumlock/quorumlock/clock"
 )
 
+// MaxUnheard is how long copies stay [Current] after the time that was last passed to [Tier.CaughtUp].
+const MaxUnheard = 3 * time.Second
+
 // Trust says when a copy may be served.
 type Trust uint8
 
@@ -27,6 +30,8 @@ const (
 // A Copy is a value with its lifetime.
 type Copy[T any] struct {
 	Value T
+	// Write is the ID of the write that has stored the value on the server, or 0 if the value is only in memory.
+	Write uint64
 	// TTL is how long the value exists, counted from its ticket.
 	TTL time.Duration
 	// Grace is how long the copy is kept as a [Fallback] after the maximum age, within its TTL.
@@ -45,6 +50,7 @@ type Ticket[T any] struct {
 // A kept is a copy in a slot. It is immutable.
 type kept[T any] struct {
 	value  T
+	write  uint64 // see Copy.Write
 	ticket Ticket[T]
 	// tooOld is the end of the maximum age, expires the end of the TTL, and useless the earlier of expires and the end of the
 	// grace.
@@ -123,12 +129,14 @@ func (s *slot[T]) ticket(now clock.Instant, write uint64) Ticket[T] {
 }
 
 // endRead keeps the result of a read, which is nil if there is no value. The result of a later read or write takes precedence.
-func (s *slot[T]) endRead(t Ticket[T], k *kept[T]) {
+// It returns the copy that it has replaced, or nil.
+func (s *slot[T]) endRead(t Ticket[T], k *kept[T]) (replaced *kept[T]) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if old := s.copy.Load(); t.generation == s.generation && (old == nil || !t.taken.Before(old.ticket.taken)) {
-		s.copy.Store(k)
+		return s.copy.Swap(k)
 	}
+	return nil
 }
 
 // endWrite records a change, and keeps k, which may be nil, unless another change has been seen since its ticket was taken.
@@ -143,14 +151,20 @@ func (s *slot[T]) endWrite(k *kept[T]) {
 	s.copy.Store(k)
 }
 
-// trust returns when a copy of this slot may be served to a caller who accepts values that are too old by less than grace.
-func (s *slot[T]) trust(k *kept[T], now clock.Instant, grace time.Duration) Trust {
+// isWatched reports whether every change that a copy of this slot does not include is announced on the current subscription.
+func (s *slot[T]) isWatched(k *kept[T]) bool {
 	subscription := s.subscription.Load()
+	return subscription&live != 0 && subscription == k.ticket.subscription
+}
+
+// trust returns when a copy of this slot may be served to a caller who accepts values that are too old by less than grace. All
+// notifications from before caughtUp have arrived.
+func (s *slot[T]) trust(k *kept[T], now, caughtUp clock.Instant, grace time.Duration) Trust {
 	switch {
 	case !now.Before(k.useless):
 		return None
 	case now.Before(k.tooOld):
-		if subscription&live != 0 && subscription == k.ticket.subscription {
+		if s.isWatched(k) && now.Before(caughtUp.Add(MaxUnheard)) {
 			return Current
 		}
 		return Unwatched

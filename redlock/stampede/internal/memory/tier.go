@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/quorumlock/quorumlock/clock"
@@ -31,11 +32,13 @@ type Config struct {
 type Tier[T any] struct {
 	cfg Config
 	// slots maps each key to its *slot[T]. It is changed only with mu held.
-	slots   sync.Map
-	seed    maphash.Seed
-	ctx     context.Context // canceled by Close
-	cancel  context.CancelFunc
-	sweeper sync.WaitGroup
+	slots sync.Map
+	// caughtUp is the clock.Instant that was last passed to CaughtUp.
+	caughtUp atomic.Int64
+	seed     maphash.Seed
+	ctx      context.Context // canceled by Close
+	cancel   context.CancelFunc
+	sweeper  sync.WaitGroup
 
 	mu sync.Mutex
 	// ring has all slots, and hand is the index at which the next search for a key to evict begins.
@@ -49,9 +52,13 @@ type Tier[T any] struct {
 // New returns an empty Tier. The caller must call [Tier.Close].
 func New[T any](cfg Config) *Tier[T] {
 	t := &Tier[T]{cfg: cfg, seed: maphash.MakeSeed()}
+	t.CaughtUp(clock.Never)
 	t.ctx, t.cancel = context.WithCancel(context.Background())
 	return t
 }
+
+// CaughtUp reports that the watchers have got all notifications from before the given time.
+func (t *Tier[T]) CaughtUp(at clock.Instant) { t.caughtUp.Store(int64(at)) }
 
 // Get returns the copy of a key, what is left of its TTL, and when it may be served. grace is how long after the maximum age the
 // caller accepts a [Fallback]. The value is shared and must not be changed. It is nil if the trust is [None].
@@ -63,12 +70,13 @@ func (t *Tier[T]) Get(key string, grace time.Duration) (value *T, ttl time.Durat
 	if !s.used.Load() { // a store on every hit would move the cache line from one processor to the next
 		s.used.Store(true)
 	}
+	caughtUp := clock.Instant(t.caughtUp.Load()) // before the copy, which the notifications up to that time may delete
 	k := s.copy.Load()
 	if k == nil {
 		return nil, 0, None
 	}
 	now := t.cfg.Clock.Now()
-	if trust = s.trust(k, now, grace); trust == None {
+	if trust = s.trust(k, now, caughtUp, grace); trust == None {
 		return nil, 0, None
 	}
 	return &k.value, k.expires.Sub(now), trust
@@ -85,11 +93,20 @@ func (t *Tier[T]) Intern(key string) string {
 // BeginRead returns the ticket for a read that has not been sent yet.
 func (t *Tier[T]) BeginRead(key string) Ticket[T] { return t.begin(key, 0) }
 
-// EndRead keeps the result of a successful read, if the ticket is still valid. c is nil if the server has no value.
-func (t *Tier[T]) EndRead(ticket Ticket[T], c *Copy[T]) {
-	if ticket.slot != nil {
-		ticket.slot.endRead(ticket, t.keep(ticket, c))
+// EndRead keeps the result of a successful read, if the ticket is still valid. c is nil if the server has no value. unannounced is true
+// if the read shows a change whose notification has not arrived.
+func (t *Tier[T]) EndRead(ticket Ticket[T], c *Copy[T]) (unannounced bool) {
+	if ticket.slot == nil {
+		return false
 	}
+	old := ticket.slot.endRead(ticket, t.keep(ticket, c))
+	switch {
+	case old == nil, old.write == 0, !ticket.slot.isWatched(old):
+		return false
+	case c == nil:
+		return t.cfg.Clock.Now().Before(old.expires) // an expiry is never announced
+	}
+	return c.Write != old.write
 }
 
 // BeginWrite returns the ticket for a write that has not been sent yet, or for a load that has not begun and whose value is
@@ -112,7 +129,7 @@ func (t *Tier[T]) keep(ticket Ticket[T], c *Copy[T]) *kept[T] {
 		return nil
 	}
 	tooOld, expires := ticket.taken.Add(t.cfg.MaxAge), ticket.taken.Add(c.TTL)
-	return &kept[T]{value: c.Value, ticket: ticket, tooOld: tooOld, expires: expires, useless: min(expires, tooOld.Add(c.Grace))}
+	return &kept[T]{value: c.Value, write: c.Write, ticket: ticket, tooOld: tooOld, expires: expires, useless: min(expires, tooOld.Add(c.Grace))}
 }
 
 func (t *Tier[T]) find(key string) *slot[T] {

@@ -217,6 +217,27 @@ func TestLocal_KeepsServingFromMemoryWhileNotificationsAreLate(t *testing.T) {
 	})
 }
 
+func TestLocal_RefreshesInTheBackground(t *testing.T) {
+	for name, tc := range map[string]struct {
+		option stampede.Option
+		ttl    time.Duration
+	}{"stale": {stampede.WithStale(time.Hour), 5 * time.Second}, "eager": {stampede.WithEagerAt(0.4), 20 * time.Second}} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, func(w *world) {
+				c := w.cache(forAnHour, tc.option, stampede.WithEarlyRefresh(0))
+				testkit.Must(t, c.Put(w.t.Context(), key, "old", tc.ttl))
+				w.warmUp(c)
+				time.Sleep(10 * time.Second)
+				if got := w.get(c, key); got != "old" || w.longestWait() > 0 {
+					t.Errorf("got %s after %v, want the old value from memory", got, w.longestWait())
+				}
+				time.Sleep(time.Second)
+				w.wantCopy(c, "new")
+			})
+		})
+	}
+}
+
 // The subscriptions are on a server that still replies, but no longer gets the writes.
 func TestSubscriber_LeavesAServerThatAnnouncesNothing(t *testing.T) {
 	const age = 5 * time.Second

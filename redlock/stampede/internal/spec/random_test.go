@@ -187,6 +187,9 @@ func (m *model) delayNotifications(w *world, random *rand.Rand) {
 // soon as it continues.
 func (m *model) freeze(w *world, callers *sync.WaitGroup) {
 	frozen, end := m.instances[0], m.begin(&m.freezes)
+	if overlaps(m.outages, time.Now(), time.Now()) { // a frozen instance does not notice that the outage is over
+		defer m.begin(&m.outages)(recovery)
+	}
 	thaw := frozen.host.Halt(false)
 	for _, key := range modelKeys {
 		callers.Go(func() { m.change(m.instances[1].Cache, key, true) })

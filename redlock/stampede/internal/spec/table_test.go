@@ -274,7 +274,7 @@ var rows = []row{
 			in(cell{"TIMEOUT", 0, 300, quiet}, dataVanished),
 			in(cell{"OOM", 0, 0, notCached}, dataFull),
 			in(cell{"NOREPLICAS", 0, 0, notCached}, dataReadOnly),
-			in(cell{"FENCED / OK", 2, 300, quiet}, dataEvicts),
+			in(cell{"FENCED / OK", 2, 360, quiet}, dataEvicts),
 			in(cell{"OK / new", 1, 300, quiet}, notificationsLost),
 			in(cell{"NOQUORUM", 0, 0, claimDecides}, lockDown),
 			in(cell{"NOQUORUM", 0, 100, claimDecides}, lockFrozen),

@@ -333,7 +333,12 @@ func TestSharedRead_QueuedCallersGetServerErrorImmediately(t *testing.T) {
 	withFakeServer(t, func(t *testing.T, r *SharedReader, node *fakeServer) {
 		occupySenders(t.Context(), r)
 		first, second, timeout := startRead(t.Context(), r, "k"), startRead(t.Context(), r, "k"), errors.New("i/o timeout")
-		if trips := len(node.replyToAll(timeout)); trips != 1+maxSenders {
+		held := node.take()
+		for _, trip := range held {
+			trip.reply <- timeout
+		}
+		isProbe := func(commands int) bool { return commands == 1 }
+		if trips := len(held) + len(slices.DeleteFunc(node.replyToAll(nil), isProbe)); trips != 1+maxSenders {
 			t.Errorf("%d round trips, want %d: the queued read must not wait for a timeout of its own", trips, 1+maxSenders)
 		}
 		for _, err := range []error{(<-first).err, (<-second).err} {

@@ -14,9 +14,14 @@ import (
 
 // A Subscriber receives announcements (Pub/Sub messages with the result of a load) for any number of keys over one
 // connection, and passes them to waiters and to the local tier. Announcements made while the connection is down are lost, so
-// waiters must also poll. This file has the channels and their receivers, and subscriber_connection.go has the connection.
+// waiters must also poll. This file has the channels and their receivers, subscriber_connection.go has the connection,
+// and subscriber_delivery.go detects lost messages.
 //
-// Invariant: a channel is confirmed only after the server has answered the last request for it on the current
+// A message can be in transit for any time, so its arrival says nothing about its age. But the server answers requests in order, on
+// the connection that also carries the messages. So the answer to a request divides the messages: all that the server had when the
+// request was sent come before the answer, and all that come after it are newer than the request.
+//
+// Invariant: a channel is confirmed only after the server has answered the SUBSCRIBE that began its subscription on the current
 // connection.
 type Subscriber struct {
 	client   redis.UniversalClient
@@ -24,7 +29,10 @@ type Subscriber struct {
 	clock    clock.Clock
 	sequence *Sequence
 	// Refused is called if the server replies with an error. It may be nil, and is set before the first subscription.
-	Refused  func(error)
+	Refused func(error)
+	// CaughtUp is called when the watchers have got all messages from before the given time. It may be nil, is set before the first
+	// subscription, and must not block.
+	CaughtUp func(clock.Instant)
 	wakeup   chan struct{}   // signals sendRequests that there may be requests to send
 	ctx      context.Context // canceled by Close
 	cancel   context.CancelFunc
@@ -35,18 +43,25 @@ type Subscriber struct {
 
 	mu     sync.Mutex
 	topics map[string]*topic
-	// unsent has the channels of topics for which no SUBSCRIBE was sent on the current connection.
+	// unsent has the channels of topics that need a SUBSCRIBE: the first on the current connection, or another for its answer.
 	unsent map[string]struct{}
 	// conn is nil while there is no connection.
 	conn            *connection
 	started, closed bool
+	// expected is the message whose loss would end the connection. Its channel is empty if there is none.
+	expected expectation
+	// replaceAfter is the earliest time at which a lost message ends the connection, and replacePause the next pause after that.
+	replaceAfter clock.Instant
+	replacePause time.Duration
 }
 
 // A topic is one channel and its receivers.
 type topic struct {
 	confirmed chan struct{} // closed once the server has confirmed the subscription
 	listeners map[*Listener]struct{}
-	// began has the moments at which the listeners heard of the start of loads, by their marks.
+	// lastEvent is when the subscription was confirmed, or when the last message arrived if that is later.
+	lastEvent Seq
+	// began has a moment before the start of each load that the listeners have heard of, by the load's mark.
 	began map[string]Seq
 	// watcher is the key's place in the local tier, or nil.
 	watcher memory.Watcher
@@ -57,16 +72,22 @@ type Listener struct {
 	subscriber *Subscriber
 	channel    string
 	topic      *topic
-	Messages   chan Delivery // holds the latest message that was not read
+	// Since is when the listener was created.
+	Since Seq
+	// Messages holds the latest message that was not read. It may be older than the listener.
+	Messages chan Delivery
 }
 
 // A Delivery is a message as a listener receives it.
 type Delivery struct {
 	Message format.Message
-	// Began is when this process heard that the load of a MsgFenced began, or 0 if it did not.
+	// After is a moment before the message was published.
+	After Seq
+	// Began is a moment before the load of a MsgFenced began, or 0 if this process has not heard of its start.
 	Began Seq
 }
 
+// NewSubscriber returns a Subscriber that takes its moments from order. It does no I/O. The caller must call [Subscriber.Close].
 func NewSubscriber(client redis.UniversalClient, clk clock.Clock, order *Sequence) *Subscriber {
 	s := &Subscriber{
 		client:           client,
@@ -74,6 +95,7 @@ func NewSubscriber(client redis.UniversalClient, clk clock.Clock, order *Sequenc
 		clock:            clk,
 		sequence:         order,
 		unsubscribeAfter: clock.Never,
+		replaceAfter:     clock.Never,
 		wakeup:           make(chan struct{}, 1),
 		topics:           make(map[string]*topic),
 		unsent:           make(map[string]struct{}),
@@ -85,7 +107,7 @@ func NewSubscriber(client redis.UniversalClient, clk clock.Clock, order *Sequenc
 	return s
 }
 
-// Listen subscribes to a channel. The caller must call [Listener.Stop].
+// Listen subscribes to a channel, and does what [Subscriber.Sync] does. The caller must call [Listener.Stop].
 func (s *Subscriber) Listen(channel string) *Listener {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -93,10 +115,22 @@ func (s *Subscriber) Listen(channel string) *Listener {
 	if t.listeners == nil {
 		t.listeners, t.began = make(map[*Listener]struct{}), make(map[string]Seq)
 	}
-	l := &Listener{subscriber: s, channel: channel, topic: t, Messages: make(chan Delivery, 1)}
+	l := &Listener{subscriber: s, channel: channel, topic: t, Since: s.sequence.Next(), Messages: make(chan Delivery, 1)}
 	t.listeners[l] = struct{}{}
-	s.wakeSender() // at once, because a caller waits for the confirmation
+	s.unsent[channel] = struct{}{}
+	s.wakeSender() // at once, because a caller may wait for the confirmation
 	return l
+}
+
+// Sync sends a request if the channel has a listener, so that later messages have a [Delivery.After] that is later than this call. It
+// does not wait. All calls during one round trip share the next request.
+func (s *Subscriber) Sync(channel string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if t := s.topics[channel]; t != nil && len(t.listeners) > 0 {
+		s.unsent[channel] = struct{}{}
+		s.wakeSenderIfIdle()
+	}
 }
 
 // Stop removes the listener.
@@ -134,8 +168,8 @@ func (s *Subscriber) openTopic(channel string) *topic {
 	t := &topic{confirmed: make(chan struct{})}
 	s.topics[channel] = t
 	if c := s.conn; c != nil && has(c.unwanted, channel) {
+		c.subscribed[channel] = c.unwanted[channel]
 		delete(c.unwanted, channel)
-		c.subscribed[channel] = struct{}{}
 		s.confirmIfAnswered(channel)
 		s.wakeSenderIfIdle() // for its health checks
 		return t
@@ -149,27 +183,28 @@ func (s *Subscriber) openTopic(channel string) *topic {
 	return t
 }
 
-// closeTopic unsubscribes from a channel if its topic has no receiver left. The caller holds s.mu.
+// closeTopic unsubscribes from a channel if its topic has no receiver left, and no message is expected. The caller holds s.mu.
 func (s *Subscriber) closeTopic(channel string, t *topic) {
-	if len(t.listeners) > 0 || t.watcher != nil || s.topics[channel] != t {
+	if len(t.listeners) > 0 || t.watcher != nil || s.expected.channel == channel || s.topics[channel] != t {
 		return
 	}
 	delete(s.topics, channel)
 	delete(s.unsent, channel)
 	if c := s.conn; c != nil && has(c.subscribed, channel) {
+		c.unwanted[channel] = c.subscribed[channel]
 		delete(c.subscribed, channel)
-		c.unwanted[channel] = struct{}{}
 		s.wakeSenderIfIdle()
 	}
 }
 
-// confirmIfAnswered confirms a topic if the server has answered its SUBSCRIBE and all earlier requests for its channel. The
+// confirmIfAnswered confirms a topic if the server has answered the SUBSCRIBE that began its subscription. The
 // caller holds s.mu, and there is a connection.
 func (s *Subscriber) confirmIfAnswered(channel string) {
 	t := s.topics[channel]
-	if !has(s.conn.subscribed, channel) || s.conn.unanswered[channel] > 0 || isClosed(t.confirmed) {
+	if began, is := s.conn.subscribed[channel]; !is || began > s.conn.answered.seq || isClosed(t.confirmed) {
 		return
 	}
+	t.lastEvent = s.sequence.Next()
 	close(t.confirmed)
 	if t.watcher != nil {
 		t.watcher.Subscribed()
@@ -202,25 +237,16 @@ func (l *Listener) AwaitConfirmed(ctx context.Context, timeout time.Duration) {
 	}
 }
 
-// FoundByPolling replaces the connection if a waiter has found a value that no message has announced. go-redis does not
-// move subscriptions at a failover, so the connection may lead to a former primary that still answers. The message may
-// also just be late, so a connection younger than replyTimeout is kept.
-func (l *Listener) FoundByPolling() {
-	s := l.subscriber
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if len(l.Messages) == 0 && isClosed(l.topic.confirmed) && s.conn != nil && s.clock.Now().Sub(s.conn.openedAt) >= replyTimeout {
-		s.drop(s.conn, nil)
-	}
-}
-
 // deliver passes a message to all receivers of a channel.
-func (s *Subscriber) deliver(channel string, m format.Message) {
+func (s *Subscriber) deliver(c *connection, channel string, m format.Message) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	t := s.topics[channel]
 	if t == nil {
 		return
+	}
+	if t.lastEvent = s.sequence.Next(); s.expected.channel == channel {
+		s.stopExpecting()
 	}
 	if t.watcher != nil {
 		notify(t.watcher, m)
@@ -228,13 +254,13 @@ func (s *Subscriber) deliver(channel string, m format.Message) {
 	if len(t.listeners) == 0 {
 		return
 	}
-	d := Delivery{Message: m}
+	d := Delivery{Message: m, After: c.answered.seq}
 	switch m.Kind {
 	case format.MsgBegan:
 		if len(t.began) >= maxBegan {
 			clear(t.began)
 		}
-		t.began[string(m.Body)] = s.sequence.Next()
+		t.began[string(m.Body)] = d.After
 		return
 	case format.MsgFenced:
 		d.Began = t.began[format.MarkOf(m.Body)]
@@ -281,7 +307,7 @@ func (s *Subscriber) Close() {
 	s.running.Wait()
 }
 
-func has(set map[string]struct{}, channel string) bool {
+func has[T any](set map[string]T, channel string) bool {
 	_, in := set[channel]
 	return in
 }

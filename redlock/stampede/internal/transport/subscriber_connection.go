@@ -11,6 +11,7 @@ import (
 
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/redlock/stampede/internal/format"
+	"github.com/quorumlock/quorumlock/redlock/stampede/internal/memory"
 )
 
 // A connection is one Pub/Sub connection of a subscriber. It has two goroutines: sendRequests subscribes and unsubscribes, and
@@ -28,26 +29,35 @@ type connection struct {
 	// dropped is closed when the connection must be replaced. err is then the error of go-redis, or nil if there was none.
 	dropped chan struct{}
 	err     error
-	// subscribed and unwanted have the channels whose last request was a SUBSCRIBE. Those in subscribed have a topic, and those
-	// in unwanted need an UNSUBSCRIBE.
-	subscribed, unwanted map[string]struct{}
-	// unanswered has the number of requests without a reply for each channel that has any.
-	unanswered map[string]int
+	// subscribed and unwanted have the channels whose last request was a SUBSCRIBE, each with the moment of the request that began
+	// its subscription. Those in subscribed have a topic, and those in unwanted need an UNSUBSCRIBE.
+	subscribed, unwanted map[string]Seq
+	// unanswered has the requests without a reply, in the order in which they are sent.
+	unanswered []channelRequest
+	// answered is the last request that the server has answered without an error. Its seq is 0 if there is none.
+	answered channelRequest
 	// waitingSince is the time of the last reply, or of the oldest unanswered request if that is later.
 	waitingSince clock.Instant
-	// answered is true once the server has answered a request without an error.
-	answered bool
+}
+
+// A channelRequest is a SUBSCRIBE or an UNSUBSCRIBE for one channel. A command with several channels gets an answer for each.
+type channelRequest struct {
+	channel string
+	// seq and sent are a moment and a time just before the request was sent.
+	seq  Seq
+	sent clock.Instant
 }
 
 const (
+	// checkInterval is the time between two health checks. It leaves their answers two seconds before [memory.MaxUnheard] is over.
+	checkInterval = memory.MaxUnheard / 3
 	// replyTimeout is how long the server may take to reply to a request before its connection counts as dead.
 	replyTimeout = 2 * time.Second
 	// reconnectBackoff limits how often the subscriber connects to a server that refuses or drops its connections. The pause
 	// doubles up to maxRefusedBackoff while the server replies only with errors, as to a user who lacks a permission.
 	reconnectBackoff  = 100 * time.Millisecond
 	maxRefusedBackoff = 5 * time.Second
-	// maxUnanswered is the number of channels for which requests may be in flight. Redis closes a Pub/Sub connection with too
-	// many unread replies.
+	// maxUnanswered is the number of requests that may be in flight. Redis closes a Pub/Sub connection with too many unread replies.
 	maxUnanswered = 1024
 	// maxUnwanted is the number of channels that stay subscribed without a topic if the Redis user may not run UNSUBSCRIBE.
 	maxUnwanted = 1024
@@ -67,9 +77,9 @@ func (s *Subscriber) run() {
 			s.Refused(c.err)
 		}
 		switch {
-		case refused && !c.answered:
+		case refused && c.answered.seq == 0:
 			backoff = min(2*backoff, maxRefusedBackoff)
-		case !c.answered, s.clock.Now().Sub(c.openedAt) < reconnectBackoff:
+		case c.answered.seq == 0, s.clock.Now().Sub(c.openedAt) < reconnectBackoff:
 			backoff = reconnectBackoff
 		default:
 			backoff = reconnectBackoff
@@ -115,7 +125,7 @@ func (s *Subscriber) wakeSenderIfIdle() {
 func (s *Subscriber) open() *connection {
 	c := &connection{
 		pubsub: s.client.Subscribe(s.ctx), openedAt: s.clock.Now(), dropped: make(chan struct{}),
-		subscribed: make(map[string]struct{}), unwanted: make(map[string]struct{}), unanswered: make(map[string]int),
+		subscribed: make(map[string]Seq), unwanted: make(map[string]Seq),
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -133,6 +143,7 @@ func (s *Subscriber) drop(c *connection, err error) {
 	for channel := range c.subscribed {
 		s.unconfirm(channel)
 	}
+	s.stopExpecting()
 }
 
 // sendRequests connects, and then subscribes and unsubscribes as topics come and go. When it returns, the connection is closed.
@@ -149,14 +160,10 @@ func (s *Subscriber) sendRequests(c *connection, attempt int) {
 		_ = c.pubsub.Close() // the error is ignored: closing a subscription cannot lose data
 		receiver.Wait()
 	}()
-	_, first := s.nextRequests(c)
+	_, first := s.nextRequests(c, attempt)
 	if len(first) == 0 {
 		return
 	}
-	// A Cluster client connects to the server of the first channel. Any server will do, so one that is down must not be the only
-	// one that is tried.
-	i := attempt % len(first)
-	first[0], first[i] = first[i], first[0]
 	if err = c.pubsub.Subscribe(s.ctx, first...); err != nil {
 		return
 	}
@@ -165,29 +172,26 @@ func (s *Subscriber) sendRequests(c *connection, attempt int) {
 	c.waitingSince = c.openedAt
 	s.mu.Unlock()
 	receiver.Go(func() { s.receive(c) })
-	check := s.clock.NewTimer(replyTimeout)
+	check := s.clock.NewTimer(checkInterval)
 	defer check.Stop()
 	for checking := true; err == nil; {
-		var probe []string
 		select {
 		case <-s.wakeup:
 			if !checking {
 				checking = true
-				check.Reset(replyTimeout)
+				check.Reset(checkInterval)
 			}
 		case <-check.C():
-			if probe, checking = s.checkConnection(c); checking {
-				check.Reset(replyTimeout)
+			if checking = s.checkConnection(c); checking {
+				check.Reset(checkInterval)
 			}
 		case <-c.dropped:
 			return
 		case <-s.ctx.Done():
 			return
 		}
-		if err = s.send(c, nil, probe); err == nil {
-			remove, add := s.nextRequests(c)
-			err = s.send(c, remove, add)
-		}
+		remove, add := s.nextRequests(c, 0)
+		err = s.send(c, remove, add)
 	}
 }
 
@@ -205,64 +209,70 @@ func (s *Subscriber) send(c *connection, remove, add []string) error {
 }
 
 // nextRequests returns the channels to unsubscribe from and to subscribe to, and records the requests as sent.
-func (s *Subscriber) nextRequests(c *connection) (remove, add []string) {
+//
+// attempt selects the first channel of add, to whose server a Cluster client connects. Any server will do, so one that is down must not
+// be the only one that is tried.
+func (s *Subscriber) nextRequests(c *connection, attempt int) (remove, add []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.conn != c {
 		return nil, nil
 	}
 	now := s.clock.Now()
-	if s.unsubscribeAfter.Before(now) || len(c.unwanted) > maxUnwanted { // a refusal ends the connection, and so its subscriptions
-		remove, c.unwanted = c.take(c.unwanted, now)
+	if len(c.unanswered) == 0 {
+		c.waitingSince = now
 	}
-	add, s.unsent = c.take(s.unsent, now)
-	for _, channel := range add {
-		c.subscribed[channel] = struct{}{}
+	if s.unsubscribeAfter.Before(now) || len(c.unwanted) > maxUnwanted { // a refusal ends the connection, and so its subscriptions
+		remove, c.unwanted = take(c.unwanted, maxUnanswered-len(c.unanswered))
+	}
+	if add, s.unsent = take(s.unsent, maxUnanswered-len(c.unanswered)-len(remove)); len(add) > 0 {
+		i := attempt % len(add)
+		add[0], add[i] = add[i], add[0]
+	}
+	for i, channel := range slices.Concat(remove, add) {
+		r := channelRequest{channel, s.sequence.Next(), now}
+		if c.unanswered = append(c.unanswered, r); i >= len(remove) && !has(c.subscribed, channel) {
+			c.subscribed[channel] = r.seq
+		}
 	}
 	return remove, add
 }
 
-// take removes as many channels from a set as may be in flight, and records a request for each. The caller holds Subscriber.mu.
-func (c *connection) take(set map[string]struct{}, now clock.Instant) (channels []string, rest map[string]struct{}) {
+// take removes up to n channels from a set.
+func take[T any](set map[string]T, n int) (channels []string, rest map[string]T) {
 	for channel := range set {
-		if len(c.unanswered) >= maxUnanswered {
+		if len(channels) >= n {
 			break
 		}
 		delete(set, channel)
-		c.requested(channel, now)
 		channels = append(channels, channel)
 	}
 	if len(channels) > 0 && len(set) == 0 {
-		set = make(map[string]struct{}) // a map never shrinks, and ranging over one that has been large is slow
+		set = make(map[string]T) // a map never shrinks, and ranging over one that has been large is slow
 	}
 	slices.Sort(channels) // a simulation must not depend on the order of a map
 	return channels, set
 }
 
-// requested records a request for a channel. The caller holds Subscriber.mu.
-func (c *connection) requested(channel string, now clock.Instant) {
-	if len(c.unanswered) == 0 {
-		c.waitingSince = now
-	}
-	c.unanswered[channel]++
-}
-
-// checkConnection drops the connection if a request has had no reply for replyTimeout. If no request is in flight, it returns a
-// channel whose SUBSCRIBE must be repeated as a health check. again is true if another check is needed later.
-func (s *Subscriber) checkConnection(c *connection) (probe []string, again bool) {
+// checkConnection drops the connection if a request has had no reply for replyTimeout. If no request is in flight, it has a SUBSCRIBE
+// repeated as a health check. again is true if another check is needed later.
+func (s *Subscriber) checkConnection(c *connection) (again bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(c.unanswered) > 0 {
 		if s.clock.Now().Sub(c.waitingSince) >= replyTimeout {
 			s.drop(c, nil)
 		}
-		return nil, true
+		return true
+	}
+	if s.conn != c {
+		return false
 	}
 	for channel := range c.subscribed {
-		c.requested(channel, s.clock.Now())
-		return []string{channel}, true
+		s.unsent[channel] = struct{}{}
+		break
 	}
-	return nil, len(s.unsent)+len(c.unwanted) > 0
+	return len(s.unsent)+len(c.unwanted) > 0
 }
 
 // receive reads what the server sends, until the connection fails or is closed.
@@ -270,7 +280,7 @@ func (s *Subscriber) receive(c *connection) {
 	for {
 		reply, err := c.pubsub.Receive(s.canceled)
 		if m, is := reply.(*redis.Message); is {
-			s.deliver(m.Channel, format.DecodeMessage(m.Payload, s.database))
+			s.deliver(c, m.Channel, format.DecodeMessage(m.Payload, s.database))
 		}
 		if !s.received(c, reply, err) {
 			return
@@ -283,22 +293,28 @@ func (s *Subscriber) received(c *connection, reply any, err error) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	answer, isAnswer := reply.(*redis.Subscription)
-	if err != nil || isAnswer && c.unanswered[answer.Channel] == 0 { // an answer without a request shows that go-redis has reconnected
+	unrequested := isAnswer && (len(c.unanswered) == 0 || c.unanswered[0].channel != answer.Channel) // go-redis has reconnected
+	if err != nil || unrequested {
 		s.drop(c, err)
 	}
 	if s.conn != c {
 		return false
 	}
-	c.waitingSince = s.clock.Now()
-	if isAnswer {
-		c.answered = true
-		if c.unanswered[answer.Channel]--; c.unanswered[answer.Channel] == 0 {
-			delete(c.unanswered, answer.Channel)
-			s.confirmIfAnswered(answer.Channel)
-		}
-		if len(s.unsent)+len(c.unwanted) > 0 {
-			s.wakeSenderIfIdle()
-		}
+	if c.waitingSince = s.clock.Now(); isAnswer {
+		c.answered, c.unanswered = c.unanswered[0], c.unanswered[1:]
+		s.answered(c)
 	}
-	return true
+	return s.conn == c
+}
+
+// answered acts on the answer to the request c.answered. The caller holds s.mu.
+func (s *Subscriber) answered(c *connection) {
+	if s.CaughtUp != nil {
+		s.CaughtUp(c.answered.sent)
+	}
+	s.confirmIfAnswered(c.answered.channel)
+	if len(s.unsent)+len(c.unwanted) > 0 {
+		s.wakeSenderIfIdle()
+	}
+	s.replaceIfMessageIsLost(c)
 }

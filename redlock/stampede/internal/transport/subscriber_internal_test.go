@@ -179,11 +179,11 @@ func TestSubscriber_ConfirmsOnlyTheLastRequest(t *testing.T) {
 	s.started = true
 	c := s.open()
 	l := s.Listen("a")
-	s.nextRequests(c)
+	s.nextRequests(c, 0)
 	l.Stop()
-	s.nextRequests(c)
+	s.nextRequests(c, 0)
 	l = s.Listen("a")
-	s.nextRequests(c)
+	s.nextRequests(c, 0)
 	// The fourth reply has no request, as after a reconnect by go-redis.
 	for i, want := range []bool{false, false, true, false} {
 		if s.received(c, &redis.Subscription{Channel: "a"}, nil); isClosed(l.topic.confirmed) != want {
