@@ -572,16 +572,22 @@ func TestProveLocal_LeavesAServerThatWasRemovedFromItsCluster(t *testing.T) {
 	testkit.Must(t, err)
 	t.Cleanup(func() { _ = cluster.Close() })
 	former, next := cluster.Shards[0][0], cluster.Shards[0][1]
-	client := redis.NewClusterClient(&redis.ClusterOptions{Addrs: cluster.Addrs()})
+	var primary atomic.Pointer[topology.Server]
+	primary.Store(former)
+	// The test supplies the slots, because go-redis forgets all servers if it happens to ask the removed one for them.
+	client := redis.NewClusterClient(&redis.ClusterOptions{ClusterSlots: func(context.Context) ([]redis.ClusterSlot, error) {
+		return []redis.ClusterSlot{{End: 16383, Nodes: []redis.ClusterNode{{Addr: primary.Load().AnnouncedAddr()}}}}, nil
+	}})
 	t.Cleanup(func() { client.Close() })
 	c, other := s.localCache(client), cacheOn(t, client, s.locker(), stampede.WithTTL(24*localAge))
 	testkit.Must(t, other.Put(t.Context(), "k", "first", 0))
 	c.awaitCopy("k", "first")
 	testkit.Must(t, errors.Join(cluster.Failover(t.Context(), next), cluster.AwaitRoles(t.Context(), next, former)))
+	primary.Store(next)
 	testkit.Eventually(t, "the client knows the new primary", func() bool {
 		client.ReloadState(t.Context())
-		primary, err := client.MasterForKey(t.Context(), "k")
-		return err == nil && primary.Options().Addr == next.AnnouncedAddr()
+		owner, err := client.MasterForKey(t.Context(), "k")
+		return err == nil && owner.Options().Addr == next.AnnouncedAddr()
 	})
 	removed, remaining := connect(t, &redis.Options{Addr: former.Addr()}), connect(t, &redis.Options{Addr: next.Addr()})
 	id, err := removed.ClusterMyID(t.Context()).Result()

@@ -343,15 +343,18 @@ func WithOnFenced(policy OnFenced) LoadOption {
 // The Cache subscribes to the channel of each key that it keeps. Every Cache announces its writes there, with or without this
 // option.
 //
-//   - A Cache reads its own Put, Refresh and Invalidate at once.
+//   - A Cache reads its own Put, Refresh and Invalidate at once, unless the data server loses the write.
 //   - After a write by any other Cache, also in this process, the old value is served until the notification arrives. A read
 //     that races with the write does not bring it back.
 //   - If the notification is lost, the old value is served for at most maxAge after the write, and not beyond its own TTL. Only
 //     [WithStale] extends the TTL, and only [WithStaleIfError] extends maxAge.
-//   - While the Cache knows that it has no subscription, it reads from the data server.
+//   - The Cache reads from the data server while it has no subscription, or has not heard from that server's Pub/Sub connection for
+//     3 s, as after a freeze of the process.
+//   - A call with the context of a [Loader] or a [Claim] reads from the data server, because what it derives from an old value would
+//     be stored as current.
 //
-// While the data server is unavailable, values in memory are served until maxAge, and values that [LoadLocally] loads are kept
-// likewise. After that, WithStaleIfError can serve them for its duration.
+// While the data server is unavailable, values in memory are served until maxAge, also to loaders, and values that [LoadLocally]
+// loads are kept likewise. After that, WithStaleIfError can serve them for its duration.
 //
 // All hits of a key get the same decoded value. Treat its maps, slices and pointers as read-only, or copy them.
 func WithLocal(maxEntries int, maxAge time.Duration) Option {

@@ -71,8 +71,7 @@ func (c *Cache[V]) PutFor(ctx context.Context, key string, v V, ttl time.Duratio
 }
 
 // Invalidate deletes a value. Call it after the source has changed. If the key is being loaded, the result of that load is
-// not stored, and calls that begin after Invalidate has returned do not get that result, except from an announcement still
-// in transit.
+// not stored, and calls that begin after Invalidate has returned do not get that result.
 //
 // Errors: [*ConfigError]; the error of the data server, after which the value may still be stored: call Invalidate again.
 //
@@ -80,9 +79,8 @@ func (c *Cache[V]) PutFor(ctx context.Context, key string, v V, ttl time.Duratio
 // depends neither on clocks nor on the lock: the claim is written before the source is read, and compared when the value is
 // stored, in one script.
 //
-// An announcement, or the reply to a waiter that polls, may be in transit while a key is invalidated. So a call that begins
-// just after Invalidate, and joins callers of its process that are already waiting, can still get the invalidated value
-// until that message has arrived.
+// A call that waits for another process uses only an announcement or a reply that is newer than the call. The exception is a Cluster,
+// where an announcement that is delayed between two servers looks newer than it is.
 func (c *Cache[V]) Invalidate(ctx context.Context, key string) error {
 	t, err := c.newTask(ctx, key, nil, nil, nil)
 	if err != nil {

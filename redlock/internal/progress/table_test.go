@@ -123,6 +123,7 @@ var repaired = []struct{ name, id string }{
 	{"useless-releases", "3/private/loading"},
 	{"forgetful-scan", "3/full-semaphore/restart:slow400"},
 	{"crowd", "3far/lock/crowd:dead"},
+	{"unlockable-key", "3/cache-closed/all:key-denied"},
 }
 
 func TestProgress_RepairedFaults(t *testing.T) {

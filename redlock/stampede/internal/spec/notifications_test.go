@@ -93,6 +93,19 @@ func TestWaiter_IgnoresAMessageFromBeforeItsCall(t *testing.T) {
 	}
 }
 
+func TestLock_IgnoresAMessageFromBeforeItsCall(t *testing.T) {
+	simulate(t, func(w *world) {
+		loader, waiter := w.cache(), w.cache(forAnHour)
+		w.warmUp(waiter)
+		w.delayNotifications(100 * time.Millisecond)
+		<-w.start(loader, answering(0, "", errSource))
+		next := w.start(loader, answering(time.Second, "new", nil))
+		if decision, _, err := waiter.Lock(w.t.Context(), key, time.Minute); decision != stampede.ToWait || err != nil || <-next != "new" {
+			t.Errorf("Lock = %v, %v; want it to wait for the next load", decision, err)
+		}
+	})
+}
+
 // A load loses its claim, and a call begins after that, but before the process hears that the load has begun.
 func TestWaiter_IgnoresAFencedLoadThatBeganBeforeItsCall(t *testing.T) {
 	simulate(t, func(w *world) {
@@ -193,6 +206,26 @@ func TestLocal_ServesNoCopyAfterAFreezeUntilItHasCaughtUp(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The answer to a health check has waited in the socket, and the notification behind it has not been read yet.
+func TestLocal_DistrustsALateAnswer(t *testing.T) {
+	simulate(t, func(w *world) {
+		writer, p := w.cache(), w.process(forAnHour)
+		testkit.Must(t, writer.Put(w.t.Context(), key, "old", time.Hour))
+		w.warmUp(p.Cache)
+		w.delayNotifications(maxDelay)
+		time.Sleep(time.Second) // the answer to the first check is in transit
+		thaw := p.host.Halt(false)
+		w.delayNotifications(time.Minute)
+		testkit.Must(t, writer.Put(w.t.Context(), key, "new", time.Hour))
+		time.Sleep(maxUnheard)
+		thaw()
+		time.Sleep(2 * thawLag)
+		if got := w.peek(w.t.Context(), p.Cache); got != "new" {
+			t.Errorf("got %s, want new", got)
+		}
+	})
 }
 
 // wantCopy fails the test unless a call gets the value without a round trip.
