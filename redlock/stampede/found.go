@@ -3,6 +3,7 @@ package stampede
 import (
 	"context"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"github.com/quorumlock/quorumlock/redlock/stampede/internal/format"
@@ -54,8 +55,16 @@ func (c *Cache[V]) lookUp(ctx context.Context, t task[V]) foundValue[V] {
 		return f
 	}
 	ticket := local.beginRead(t.key)
-	return local.endRead(ctx, t, ticket, c.read(ctx, t))
+	f := c.read(ctx, t)
+	for i := 0; i < maxRereads && transport.IsReset(f.err); i++ {
+		f = c.read(ctx, t)
+	}
+	return local.endRead(ctx, t, ticket, f)
 }
+
+// maxRereads is how often a Cache with a local tier repeats a read whose connection was reset. A reset is no outage, so it must not
+// get the call a copy that may be old, as it would after a freeze during which the connections were closed.
+const maxRereads = 3
 
 // lookUpMany is lookUp for several keys, whose reads share round trips.
 func (c *Cache[V]) lookUpMany(ctx context.Context, tasks []task[V]) []foundValue[V] {
@@ -72,6 +81,9 @@ func (c *Cache[V]) lookUpMany(ctx context.Context, tasks []task[V]) []foundValue
 		}
 	}
 	records, errs := c.data.reader.ReadMany(ctx, unread)
+	for i := 0; local != nil && i < maxRereads && slices.ContainsFunc(errs, transport.IsReset); i++ {
+		records, errs = c.data.reader.ReadMany(ctx, unread)
+	}
 	next := 0
 	for i, t := range tasks {
 		if !found[i].local {

@@ -5,7 +5,6 @@ package spec_test
 import (
 	"context"
 	"fmt"
-	"net"
 	"os"
 	"strings"
 	"sync"
@@ -133,7 +132,7 @@ func TestOneEvent_DoesNotGetAServerSkipped(t *testing.T) {
 // go-redis cannot check an idle TLS connection, so after a reset each connection of the pool fails one request.
 func TestOneReset_OfIdleTLSConnectionsDoesNotGetAServerSkipped(t *testing.T) {
 	simulate(t, func(w *world) {
-		c := w.cacheOn(w.connect(wrapConns(w.link.Options(), func(conn net.Conn) net.Conn { return struct{ net.Conn }{conn} })))
+		c := w.cacheOn(w.clientLikeTLS())
 		w.readMany(c, 12)()
 		w.link.Reset()
 		for range 100 {

@@ -373,18 +373,39 @@ func TestWriter_WarnsOnceIfItMayNotPublish(t *testing.T) {
 	}
 }
 
-// The row has changed, and both the row and the page that is derived from it have been invalidated, in that order.
-func TestLoader_BuildsOnACopyOnlyDuringAnOutage(t *testing.T) {
-	reads := map[string]func(context.Context, *world, *stampede.Cache[string]) string{
-		"Get": func(ctx context.Context, w *world, c *stampede.Cache[string]) string { return w.peek(ctx, c) },
-		"GetOrLoad": func(ctx context.Context, w *world, c *stampede.Cache[string]) string {
-			return describeEntry(c.GetOrLoad(ctx, key, w.source.load))
-		},
-		"GetOrLoadMany": func(ctx context.Context, w *world, c *stampede.Cache[string]) string {
-			entries, err := c.GetOrLoadMany(ctx, []string{key}, w.source.loadMany)
-			return describeEntry(entries[key], err)
-		},
+// reads has the ways to read the key.
+var reads = map[string]func(context.Context, *world, *stampede.Cache[string]) string{
+	"Get": func(ctx context.Context, w *world, c *stampede.Cache[string]) string { return w.peek(ctx, c) },
+	"GetOrLoad": func(ctx context.Context, w *world, c *stampede.Cache[string]) string {
+		return describeEntry(c.GetOrLoad(ctx, key, w.source.load))
+	},
+	"GetOrLoadMany": func(ctx context.Context, w *world, c *stampede.Cache[string]) string {
+		entries, err := c.GetOrLoadMany(ctx, []string{key}, w.source.loadMany)
+		return describeEntry(entries[key], err)
+	},
+}
+
+// The connections were closed during a freeze, and go-redis notices that only when it uses one, as with TLS.
+func TestLocal_TakesAResetForNoOutage(t *testing.T) {
+	for name, read := range reads {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, func(w *world) {
+				c := w.cacheOn(w.clientLikeTLS(), forAnHour)
+				testkit.Must(t, c.Put(w.t.Context(), key, "old", 0))
+				w.warmUp(c)
+				w.readMany(c, 2)()
+				w.link.Reset()
+				testkit.Must(t, w.cache().Put(w.t.Context(), key, "new", 0))
+				if got := read(w.t.Context(), w, c); got != "new" {
+					t.Errorf("got %s, want new", got)
+				}
+			})
+		})
 	}
+}
+
+// The row has changed, but the notification has not reached the Cache from which the loader of a page reads it.
+func TestLoader_BuildsOnACopyOnlyDuringAnOutage(t *testing.T) {
 	for name, read := range reads {
 		for _, tc := range []struct {
 			fault func(*world)

@@ -57,6 +57,11 @@ func wrapConns(o *redis.Options, wrap func(net.Conn) net.Conn) *redis.Options {
 	return o
 }
 
+// clientLikeTLS returns a client that cannot check its idle connections, because it has no access to their sockets.
+func (w *world) clientLikeTLS() *redis.Client {
+	return w.connect(wrapConns(w.link.Options(), func(conn net.Conn) net.Conn { return struct{ net.Conn }{conn} }))
+}
+
 type hostConn struct {
 	*network.Conn
 	host *machine.Machine

@@ -144,7 +144,7 @@ func (p *Pipeline) send(server *redis.Client, q *requestQueue) {
 		}
 		if !IsNoReply(err) {
 			p.recordReply(q)
-		} else if layer.EndOf(ctx) == nil && !isReset(err) { // neither a caller's timeout nor a reset means that the server is down
+		} else if layer.EndOf(ctx) == nil && !IsReset(err) { // neither a caller's timeout nor a reset means that the server is down
 			for _, r := range p.dropWaiting(q, sent) {
 				r.Done(err)
 			}

@@ -65,7 +65,7 @@ func (s Shards) Observe(ctx context.Context, sent Epoch, key string, err error) 
 			s.breaker.Replied(s.of(key))
 		}
 	case isSkipped(err), errors.Is(err, context.Canceled), errors.Is(err, redis.ErrClosed): // these say nothing about the shard
-	case errors.Is(layer.EndOf(ctx), context.DeadlineExceeded), errors.Is(err, redis.ErrPoolTimeout), isReset(err):
+	case errors.Is(layer.EndOf(ctx), context.DeadlineExceeded), errors.Is(err, redis.ErrPoolTimeout), IsReset(err):
 		s.breaker.suspect(s.of(key), err, s.probe(key))
 	default:
 		s.breaker.Failed(s.of(key), sent, err, s.probe(key))
@@ -86,8 +86,8 @@ func (s Shards) observeAll(ctx context.Context, sent Epoch, keys []string, errs 
 	}
 }
 
-// isReset reports whether err means that the other side has closed an established connection.
-func isReset(err error) bool {
+// IsReset reports whether err means that the other side has closed an established connection.
+func IsReset(err error) bool {
 	op, is := errors.AsType[*net.OpError](err)
 	return is && op.Op != "dial" && !op.Timeout() || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
 }
