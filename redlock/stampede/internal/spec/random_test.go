@@ -164,12 +164,16 @@ func (m *model) randomFault(w *world, random *rand.Rand) {
 	case 4, 5:
 		m.delayNotifications(w, random)
 	case 6: // a proxy closes all its connections, once enough requests are in flight
+		lasts := inTransit
+		if overlaps(m.outages, time.Now(), time.Now()) { // the reset may fail the probe that would have ended the last outage
+			lasts = recovery
+		}
 		end := m.begin(&m.outages)
 		w.link.Hold(faultproxy.ToClient)
 		time.Sleep(100 * time.Millisecond)
 		w.eachLink(func(l *fakeredis.Link) { l.Reset() })
 		w.link.Release(faultproxy.ToClient)
-		end(inTransit)
+		end(lasts)
 	default:
 		w.client().Del(w.t.Context(), claimKey(modelKeys[random.IntN(len(modelKeys))]))
 	}
