@@ -47,6 +47,7 @@ const (
 
 var errFrame = errors.New("the stored value was not written by package format")
 
+// Encode returns the frame as the data server stores it.
 func (f Frame) Encode() []byte {
 	out := make([]byte, frameHeader, frameHeader+len(f.Payload))
 	out[0] = frameVersion
@@ -60,6 +61,7 @@ func (f Frame) Encode() []byte {
 	return append(out, f.Payload...)
 }
 
+// DecodeFrame decodes a stored value. The payload shares its memory with data.
 func DecodeFrame(data []byte) (Frame, error) {
 	if len(data) < frameHeader {
 		return Frame{}, fmt.Errorf("%w: %d bytes, want at least %d", errFrame, len(data), frameHeader)

@@ -76,6 +76,7 @@ func ValueMessage(kind byte, blob []byte, database int) Message {
 	return Message{Kind: kind, Body: body}
 }
 
+// Encode returns the message as it is published.
 func (m Message) Encode() []byte { return append([]byte{m.Kind}, m.Body...) }
 
 // DecodeMessage decodes a message for a waiter that uses the given database. A value or an error from another database
