@@ -128,6 +128,7 @@ var repaired = []struct{ name, id string }{
 	{"slow-redelivery", "queue/busy/client-crash"},
 	{"missing-group", "queue/groups/data:emptied-late"},
 	{"lost-index", "queue/single/data:index-lost"},
+	{"unlockable-key", "3/cache-closed/all:key-denied"},
 }
 
 func TestProgress_RepairedFaults(t *testing.T) {
