@@ -20,9 +20,7 @@ type workload struct {
 	contends bool
 	// data is true if the workload uses the data server, and streams if it needs streams there.
 	data, streams bool
-	// open is true if the workload's package has known faults of progress. Its alarms are reported as open, and fail no test.
-	open  bool
-	start func(c *client)
+	start         func(c *client)
 }
 
 var lockWorkloads = []workload{

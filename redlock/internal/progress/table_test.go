@@ -91,11 +91,10 @@ func TestProveProgress(t *testing.T) {
 // casesPerPart is the largest number of cases that run without REDLOCK_PROVE.
 const casesPerPart = 8
 
-// currentPart returns some cases of one row. It leaves out the open workloads, which cannot fail, and the crowds, which take too
-// long.
+// currentPart returns some cases of one row. It leaves out the crowds, which take too long.
 func currentPart(t *testing.T, rows []row) row {
 	var parts []row
-	for _, r := range slices.DeleteFunc(rows, func(r row) bool { return r.load.open }) {
+	for _, r := range rows {
 		for some := range slices.Chunk(slices.DeleteFunc(r.faults, func(f fault) bool { return f.crowd == crowdSize }), casesPerPart) {
 			parts = append(parts, row{r.topology, r.load, some})
 		}
@@ -192,12 +191,8 @@ func (j *judge) try(t *testing.T, f fault, needed int) {
 			t.Logf("did not recur: %v", a)
 		}
 	}
-	switch text := strings.Join(confirmed, "\n"); {
-	case text == "":
-	case j.load.open:
-		t.Skipf("OPEN, not passed:\n%s", text)
-	default:
-		t.Errorf("ALARM with -seed %d:\n%s", *firstSeed, text)
+	if len(confirmed) > 0 {
+		t.Errorf("ALARM with -seed %d:\n%s", *firstSeed, strings.Join(confirmed, "\n"))
 	}
 }
 
