@@ -52,7 +52,7 @@ func TestJoinNodeErrors_ListsEachCauseOnce(t *testing.T) {
 	refused := func(addr string) error { return fmt.Errorf("dial tcp %s: connect: connection refused", addr) }
 	dialing := func(took string) error { return fmt.Errorf("the dial has not finished after %s, and continues", took) }
 	loading := errors.New("LOADING")
-	const quarantine = ", because a new, restarted or flushed server may have lost locks, as may one that has crashed or evicts keys"
+	const quarantine = ", because a server that is new, or has restarted, crashed, evicted keys or been flushed, may have lost locks"
 	tests := map[string]struct {
 		errs []error
 		want string

@@ -300,8 +300,9 @@ func (p *peer) tryProbeKey(ctx context.Context, timeout time.Duration) Answer {
 		}
 		return r
 	}
-	if err == nil && survey.ChecksTokens(ctx) { // a trial with a token would need access to the counter of ProbeKey
-		err = ask(survey.Request{OnlyTokens: true}).TokenErr
+	// A trial with a token would need access to the counter of ProbeKey. A denial of ProbeKey is excused, so it must not hide this one.
+	if survey.ChecksTokens(ctx) && (err == nil || nodeError(p.node.Name(), err).Code == "NOPERM") {
+		err = cmp.Or(ask(survey.Request{OnlyTokens: true}).TokenErr, err)
 	}
 	if err == nil {
 		return t.acquired

@@ -122,7 +122,7 @@ type QuarantineError struct {
 
 // Error states the remaining time and the reason.
 func (e *QuarantineError) Error() string {
-	why := "a new, restarted or flushed server may have lost locks, as may one that has crashed or evicts keys"
+	why := "a server that is new, or has restarted, crashed, evicted keys or been flushed, may have lost locks"
 	if e.Reason != "" {
 		why = e.Reason + ", so the node may have lost locks"
 	}

@@ -59,7 +59,7 @@ func TestProveAcquire_LogsWhyItWaitsForNodes(t *testing.T) {
 		"all nodes are new": {
 			fleet: unopened, lines: 1,
 			want: []string{
-				"in quarantine for another 30s, because a new, restarted or flushed server may have lost locks, as may one that has crashed or evicts keys; " +
+				"in quarantine for another 30s, because a server that is new, or has restarted, crashed, evicted keys or been flushed, may have lost locks; " +
 					"wait, or run `redlock bootstrap`",
 				`nodes="mem-1, mem-2, mem-3"`,
 			},

@@ -47,7 +47,8 @@ const (
 	// settings listed for GuardTrustPersistence. The Locker never turns the guard off by itself.
 	//
 	// Under Sentinel and on a Cluster, GuardOff requires [NoReplicas], or replicas=0 in the URL. The node then grants no locks
-	// while it finds that its primary has a replica. Moving the tag's slot to another shard can give a lock two holders.
+	// while it finds that its primary has a replica. Moving the tag's slot to another shard can give a lock two holders. So can a
+	// failover to a replica that was disconnected or still synchronizing, because the node does not notice such a replica.
 	GuardOff
 )
 

@@ -149,7 +149,7 @@ func TestProveBacklog_CallersDoNotStarveUnderLag(t *testing.T) {
 	}{
 		{"near the limit", 16, 30 * time.Second, nearLimit, false},
 		{"near the limit without new connections", 16, 30 * time.Second, nearLimit, true},
-		{"many callers at a third of the limit", 600, costTTL, costTTL / 20 / 3, false},
+		{"many callers well below the limit", 600, costTTL, costTTL / 20 / 3, false},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			runBacklogTrials(t, 1, func(t *backlogTrial) {

@@ -109,6 +109,7 @@ func TestReady_FailsIfLocksNeedTokensThatTheUserCannotGet(t *testing.T) {
 		"":                  false,
 		"+hmget +hset":      false,
 		"+hmget ~redlock:*": false,
+		"resetkeys ~jobs:*": false,
 		"+hmget +hset ~redlock:meta ~redlock:token:jobs:*": true,
 	} {
 		g, _ := restrictedGateways(t, lockingRules+" "+rules, redlock.WithGuard(redlock.GuardOff))

@@ -26,7 +26,8 @@ type Socket struct {
 	raw syscall.RawConn
 }
 
-// NewSocket decides what c can do. All other code of a node asks the result, instead of looking at the type of a connection.
+// NewSocket decides what c can do. The code that sends requests and reads replies asks the result,
+// instead of looking at the type of a connection.
 func NewSocket(c net.Conn) *Socket {
 	s := &Socket{Conn: c, Transport: c}
 	for layer, is := c.(*tls.Conn); is; layer, is = s.Transport.(*tls.Conn) {

@@ -114,8 +114,8 @@ func (p *Pipe) waitsInKernel(l *link) bool {
 	return p.starvation.MayKeepProcessor() && p.box.distance <= maxKernelDistance && p.readsOnDemand(l)
 }
 
-// readsOnDemand reports whether l has a reader only while a batch is in flight. On a group it never has, because a reply there has
-// several parts. The caller holds mu.
+// readsOnDemand reports whether l has a reader only while a batch is in flight. It is always false on a group, whose replies
+// have several parts. The caller holds mu.
 func (p *Pipe) readsOnDemand(l *link) bool {
 	return p.group == nil && l.Socket.MayIdleUnread && (l.reading.idleStreak == minIdleStreak || p.starvation.Starved())
 }

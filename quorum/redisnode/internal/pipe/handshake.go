@@ -62,7 +62,10 @@ func (p *Pipe) prepare(ctx context.Context, l *link, cn *redis.Conn) (*quorum.Gu
 	guard := p.guard
 	p.mu.Unlock()
 	if guard == nil {
-		return nil, p.askForEvictions(ctx, cn) // without a guard there is no state
+		if err := p.askForEvictions(ctx, cn); err != nil {
+			return nil, &dial.LayerError{Err: err}
+		}
+		return nil, nil // without a guard there is no state
 	}
 	state, err := p.guardHandshake(ctx, cn, guard)
 	if err != nil {

@@ -42,10 +42,10 @@ func (u *unreplicated) handshake(ctx context.Context, p *Pipe, l *link, cn *redi
 		switch {
 		case err == nil && strings.Contains(info, "state=online"): // a backup tool is listed too, but never as online
 			return grouprules.Check{}, explain.ErrUnguardedReplica
-		case err == nil:
-			u.watching.Do(func() { p.Start(p.watchReplicas) })
-		case !explain.FromServer(err):
+		case err != nil && !explain.FromServer(err):
 			return grouprules.Check{}, err
+		case !redis.HasErrorPrefix(err, "NOPERM"): // any other refusal, such as BUSY, may pass
+			u.watching.Do(func() { p.Start(p.watchReplicas) })
 		}
 		u.following.Do(func() { p.Start(func(open context.Context) { p.Source.Follow(open, p) }) })
 		return grouprules.Check{}, nil
