@@ -101,6 +101,8 @@ func TestRunsAlone_IsTrueForAskButNotForSend(t *testing.T) {
 		defer p.timer.Stop()
 		go p.Ask(ctx, []quorum.Op{op})
 		synctest.Wait()
+		p.mu.Lock()
+		defer p.mu.Unlock()
 		if sent, asked := p.box.waiting[0].runsAlone(), p.box.waiting[1].runsAlone(); sent || !asked {
 			t.Errorf("runsAlone() = %t for Send and %t for Ask, want false and true", sent, asked)
 		}
