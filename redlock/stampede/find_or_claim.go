@@ -60,16 +60,17 @@ func (c *Cache[V]) recentFailure(ctx context.Context, t task[V]) outcome[V] {
 	if t.settings.errorTTL == 0 || t.force {
 		return outcome[V]{}
 	}
+	asOf := c.sequence.Next()
 	text, failed, err := c.data.lastError(ctx, t.names)
 	if err != nil || !failed {
 		return outcome[V]{}
 	}
-	return cachedFailure[V](t.key, text)
+	return cachedFailure[V](t.key, text, asOf)
 }
 
-// cachedFailure returns the outcome for the text of an error that [WithErrorTTL] has kept.
-func cachedFailure[V any](key, text string) outcome[V] {
-	return outcome[V]{err: &LoadError{Key: key, Err: cachedError(format.ParseFailure(text).Reason), Remote: true}}
+// cachedFailure returns the outcome for the text of an error that [WithErrorTTL] has kept. asOf is when the text was requested.
+func cachedFailure[V any](key, text string, asOf transport.Seq) outcome[V] {
+	return outcome[V]{err: &LoadError{Key: key, Err: cachedError(format.ParseFailure(text).Reason), Remote: true}, asOf: asOf}
 }
 
 // tryClaim tries once to get the lock and to claim the key. It returns the claim or an outcome, whose error is
@@ -125,7 +126,7 @@ func (c *Cache[V]) writeClaim(ctx context.Context, t task[V], cl *Claim[V], seen
 			cl.replaces = reply.text
 			return out, true
 		case claimLoadFailed:
-			return cachedFailure[V](t.key, reply.text), false
+			return cachedFailure[V](t.key, reply.text, asOf), false
 		case claimHeld:
 			return outcome[V]{err: redlock.ErrHeld}, false
 		}

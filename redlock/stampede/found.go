@@ -3,7 +3,6 @@ package stampede
 import (
 	"context"
 	"math/rand/v2"
-	"slices"
 	"time"
 
 	"github.com/quorumlock/quorumlock/redlock/stampede/internal/format"
@@ -81,8 +80,8 @@ func (c *Cache[V]) lookUpMany(ctx context.Context, tasks []task[V]) []foundValue
 		}
 	}
 	records, errs := c.data.reader.ReadMany(ctx, unread)
-	for i := 0; local != nil && i < maxRereads && slices.ContainsFunc(errs, transport.IsReset); i++ {
-		records, errs = c.data.reader.ReadMany(ctx, unread)
+	if local != nil {
+		c.rereadAfterReset(ctx, unread, records, errs)
 	}
 	next := 0
 	for i, t := range tasks {
@@ -92,6 +91,28 @@ func (c *Cache[V]) lookUpMany(ctx context.Context, tasks []task[V]) []foundValue
 		}
 	}
 	return found
+}
+
+// rereadAfterReset repeats the reads of those Redis keys whose connection was reset, and replaces their records and errors.
+func (c *Cache[V]) rereadAfterReset(ctx context.Context, keys []string, records []transport.Record, errs []error) {
+	for range maxRereads {
+		var (
+			indexes []int
+			reset   []string
+		)
+		for i, err := range errs {
+			if transport.IsReset(err) {
+				indexes, reset = append(indexes, i), append(reset, keys[i])
+			}
+		}
+		if len(reset) == 0 {
+			return
+		}
+		newRecords, newErrs := c.data.reader.ReadMany(ctx, reset)
+		for n, i := range indexes {
+			records[i], errs[i] = newRecords[n], newErrs[n]
+		}
+	}
 }
 
 // read returns what the data server has for a key.

@@ -132,6 +132,7 @@ func (c *Cache[V]) loadWithoutClaim(ctx context.Context, t task[V]) outcome[V] {
 		return outcome[V]{err: ErrClosed}
 	default:
 		t.by.reportError(t.key, "load", err)
+		// The error has no asOf: calls that have joined during the load would otherwise query the failing source again.
 		return outcome[V]{err: &LoadError{Key: t.key, Err: err}}
 	}
 	c.local.endLoad(t, ticket, l, v, err)

@@ -260,29 +260,6 @@ func TestLocal_ReadThatRacesWithAWriteLeavesNoCopy(t *testing.T) {
 	}
 }
 
-// The writer may not publish, so the reader cannot know that it misses notifications.
-func TestLocal_WithoutNotificationsACopyEndsWithItsAgeOrTTL(t *testing.T) {
-	t.Parallel()
-	quorumtest.NeedsRedis(t, 6, 2, "channel permissions")
-	for name, test := range map[string]struct{ ttl, lasts time.Duration }{
-		"age": {24 * localAge, localAge},
-		"TTL": {localAge / 2, localAge / 2},
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			s := newTestEnv(t)
-			opts := []stampede.Option{stampede.WithJitter(0), stampede.WithStaleIfError(localAge)}
-			c, silent := s.localCache(s.client(), opts...), cacheOn(t, s.clientAs("silent", "-publish"), s.locker(), opts...)
-			testkit.Must(t, silent.Put(t.Context(), "k", "old", test.ttl))
-			c.awaitCopy("k", "old")
-			testkit.Must(t, silent.Put(t.Context(), "k", "new", 0))
-			c.want("k", "old")
-			c.clock.Suspend(test.lasts + time.Millisecond)
-			c.want("k", "new")
-		})
-	}
-}
-
 // A Refresh whose load loses its claim stores nothing, and the notification of the write that took the claim may be late.
 func TestLocal_RefreshRemovesTheCopyEvenIfAnotherCacheHasWritten(t *testing.T) {
 	t.Parallel()
@@ -593,6 +570,7 @@ func TestProveLocal_LeavesAServerThatWasRemovedFromItsCluster(t *testing.T) {
 	id, err := removed.ClusterMyID(t.Context()).Result()
 	testkit.Must(t, errors.Join(err, remaining.ClusterForget(t.Context(), id).Err(), removed.ClusterResetSoft(t.Context()).Err()))
 
+	c.awaitCopy("k", "first") // only a current copy shows that the next write is not announced
 	testkit.Must(t, other.Put(t.Context(), "k", "second", 0))
 	c.clock.Suspend(localAge)
 	c.want("k", "second")

@@ -343,7 +343,8 @@ func WithOnFenced(policy OnFenced) LoadOption {
 // The Cache subscribes to the channel of each key that it keeps. Every Cache announces its writes there, with or without this
 // option.
 //
-//   - A Cache reads its own Put, Refresh and Invalidate at once, unless the data server loses the write.
+//   - A Cache reads its own Put, Refresh and Invalidate at once, unless the data server loses the write, or a Cluster delays the
+//     announcement of an older load between two of its servers; see [Cache.Invalidate].
 //   - After a write by any other Cache, also in this process, the old value is served until the notification arrives. A read
 //     that races with the write does not bring it back.
 //   - If the notification is lost, the old value is served for at most maxAge after the write, and not beyond its own TTL. Only

@@ -81,6 +81,9 @@ func (c *Cache[V]) PutFor(ctx context.Context, key string, v V, ttl time.Duratio
 //
 // A call that waits for another process uses only an announcement or a reply that is newer than the call. The exception is a Cluster,
 // where an announcement that is delayed between two servers looks newer than it is.
+//
+// A Cache that loads without a claim, as when it cannot reach the data server, does not learn of another Cache's Invalidate. If that
+// load fails, all calls that have waited for it get its error, even those that began after Invalidate had returned.
 func (c *Cache[V]) Invalidate(ctx context.Context, key string) error {
 	t, err := c.newTask(ctx, key, nil, nil, nil)
 	if err != nil {

@@ -78,6 +78,40 @@ func TestOneBadKey_DoesNotAffectOtherKeys(t *testing.T) {
 	}
 }
 
+// A silentProbeKey is a hook that makes the key of the first probe time out, as if it belonged to the dead backend of a proxy.
+type silentProbeKey struct {
+	noHooks
+	first sync.Once
+	key   any
+}
+
+func (h *silentProbeKey) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return func(ctx context.Context, cmds []redis.Cmder) error {
+		if cmds[0].Name() == "pttl" {
+			if h.first.Do(func() { h.key = cmds[0].Args()[1] }); h.key == cmds[0].Args()[1] {
+				cmds[0].SetErr(os.ErrDeadlineExceeded)
+				return os.ErrDeadlineExceeded
+			}
+		}
+		return next(ctx, cmds)
+	}
+}
+
+func TestOneBadProbeKey_DoesNotKeepAServerSkipped(t *testing.T) {
+	simulate(t, func(w *world) {
+		hook, client := new(silentProbeKey), w.client()
+		client.AddHook(hook)
+		c := w.cacheOn(client, stampede.WithUnavailable(stampede.RequireClaim))
+		w.killData()
+		requests(5, time.Millisecond, func(int) string { return w.get(c, key) })
+		w.heal()
+		time.Sleep(2 * time.Second)
+		if got := w.get(c, key); got != "new" {
+			t.Errorf("got %s after the outage, want new", got)
+		}
+	})
+}
+
 // readMany reads n different keys at once, and returns a function that waits for these reads and counts their failures.
 func (w *world) readMany(c *stampede.Cache[string], n int) (wait func() (failed int)) {
 	var reads sync.WaitGroup

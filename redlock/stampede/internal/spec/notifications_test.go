@@ -5,6 +5,7 @@ package spec_test
 import (
 	"context"
 	"fmt"
+	"io"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -160,6 +161,67 @@ func TestWaiter_SharesNoReplyWithALaterCall(t *testing.T) {
 	})
 }
 
+// A lateFailure is a hook that delays the first reply with the text of errSource.
+type lateFailure struct {
+	noHooks
+	caught chan struct{}
+	done   atomic.Bool
+}
+
+func (h *lateFailure) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return func(ctx context.Context, cmds []redis.Cmder) error {
+		err := next(ctx, cmds)
+		if strings.Contains(fmt.Sprint(cmds), errSource.Error()) && !h.done.Swap(true) {
+			close(h.caught)
+			time.Sleep(100 * time.Millisecond)
+		}
+		return err
+	}
+}
+
+// A call has read the error that WithErrorTTL keeps, but the reply is late, and further calls join its flight.
+func TestCachedFailure_IsSharedOnlyUntilAnInvalidation(t *testing.T) {
+	// A Cache without the option does not look for the error, and gets it as the reply to its claim.
+	for request, errorTTL := range map[string]time.Duration{"read": time.Hour, "claim": 0} {
+		for name, tc := range map[string]struct {
+			invalidates bool
+			want        string
+			loads       int
+		}{"invalidated": {true, "new", 1}, "unchanged": {false, "LoadError", 0}} {
+			t.Run(request+"/"+name, func(t *testing.T) {
+				simulate(t, func(w *world) {
+					writer := w.cache(stampede.WithErrorTTL(time.Hour))
+					<-w.start(writer, answering(0, "", errSource))
+					hook, client := &lateFailure{caught: make(chan struct{})}, w.client()
+					client.AddHook(hook)
+					c := w.cacheOn(client, stampede.WithErrorTTL(errorTTL))
+					earlier := w.start(c, w.source.load)
+					<-hook.caught
+					if tc.invalidates {
+						testkit.Must(t, writer.Invalidate(w.t.Context(), key))
+					}
+					later := requests(20, time.Millisecond, func(int) string { return w.get(c, key) })
+					if got := <-earlier; got != "LoadError" || later[tc.want] != 20 || w.source.count() != tc.loads {
+						t.Errorf("got %s, then %v after %d loads; want LoadError, then %s after %d", got, later, w.source.count(), tc.want, tc.loads)
+					}
+				})
+			})
+		}
+	}
+}
+
+func TestLoadWithoutClaim_SharesItsFailureUntilItsCacheInvalidates(t *testing.T) {
+	simulate(t, func(w *world) {
+		c := w.cache()
+		w.killData()
+		first, joined := w.start(c, answering(time.Second, "", errSource)), w.start(c, w.source.load)
+		_ = c.Invalidate(w.t.Context(), key) // fails, because the data server is down
+		if got := fmt.Sprint(w.get(c, key), ", ", <-first, ", ", <-joined); got != "new, LoadError, LoadError" {
+			t.Errorf("got %s, want the error for the two calls before Invalidate, and only for them", got)
+		}
+	})
+}
+
 // Every call that has waited for a load shares its result, even if the result is not stored.
 func TestWaiters_ShareALateMessageFromAfterTheirCalls(t *testing.T) {
 	for _, v := range variants {
@@ -248,6 +310,29 @@ func TestLocal_KeepsServingFromMemoryWhileNotificationsAreLate(t *testing.T) {
 			w.wantCopy(c, "v")
 		}
 	})
+}
+
+// The writer may not publish, so the reader cannot know that it misses notifications.
+func TestLocal_WithoutNotificationsACopyEndsWithItsAgeOrTTL(t *testing.T) {
+	const age = 10 * time.Second
+	for name, tc := range map[string]struct{ ttl, lasts time.Duration }{"age": {time.Hour, age}, "TTL": {age / 2, age / 2}} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, func(w *world) {
+				w.options = []stampede.Option{stampede.WithJitter(0), stampede.WithStaleIfError(time.Hour)}
+				c, writer := w.cache(stampede.WithLocal(10, age)), w.cache()
+				w.denyPublish()
+				testkit.Must(t, writer.Put(w.t.Context(), key, "old", tc.ttl))
+				w.warmUp(c)
+				testkit.Must(t, writer.Put(w.t.Context(), key, "new", time.Hour))
+				time.Sleep(tc.lasts - 100*time.Millisecond)
+				w.wantCopy(c, "old")
+				time.Sleep(100 * time.Millisecond)
+				if got := w.peek(w.t.Context(), c); got != "new" {
+					t.Errorf("got %s, want new", got)
+				}
+			})
+		})
+	}
 }
 
 func TestLocal_RefreshesInTheBackground(t *testing.T) {
@@ -402,6 +487,51 @@ func TestLocal_TakesAResetForNoOutage(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A resetShard is a hook that fails the first read of the key unreadable, as a reset of one shard's connection would. It counts the
+// reads of all other keys.
+type resetShard struct {
+	noHooks
+	done       atomic.Bool
+	otherReads atomic.Int64
+}
+
+func (h *resetShard) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return func(ctx context.Context, cmds []redis.Cmder) error {
+		err := next(ctx, cmds)
+		for _, cmd := range cmds {
+			switch {
+			case cmd.Name() != "get":
+			case !strings.Contains(fmt.Sprint(cmd.Args()), unreadable):
+				h.otherReads.Add(1)
+			case !h.done.Swap(true):
+				cmd.SetErr(io.EOF)
+			}
+		}
+		return err
+	}
+}
+
+func TestLocal_RereadsOnlyTheKeysThatWereReset(t *testing.T) {
+	simulate(t, func(w *world) {
+		keys, writer := []string{key, unreadable, "z"}, w.cache()
+		for _, k := range keys {
+			testkit.Must(t, writer.Put(w.t.Context(), k, k, time.Hour))
+		}
+		hook, client := new(resetShard), w.client()
+		client.AddHook(hook)
+		entries, err := w.cacheOn(client, forAnHour).GetOrLoadMany(w.t.Context(), keys, w.source.loadMany)
+		testkit.Must(t, err)
+		for _, k := range keys {
+			if got := entries[k].Value; got != k {
+				t.Errorf("the key %s has the value %q, want the stored one", k, got)
+			}
+		}
+		if got := hook.otherReads.Load(); got != 2 {
+			t.Errorf("the two other keys were read %d times, want once each", got)
+		}
+	})
 }
 
 // The row has changed, but the notification has not reached the Cache from which the loader of a page reads it.

@@ -19,13 +19,14 @@ import (
 type Shards struct {
 	client  redis.UniversalClient
 	breaker *Breaker
-	// probeKey is the Redis key whose TTL the probes request. No value is stored under it.
-	probeKey string
+	// probeKey returns the Redis key whose TTL a probe requests. Each request has a new key, because behind a proxy a fixed key could
+	// belong to the one backend that is down.
+	probeKey func() string
 }
 
-// NewShards returns the Shards of a client. probeKey is a key that the Redis user may read, and that nobody uses. The caller must
-// call [Shards.Close].
-func NewShards(client redis.UniversalClient, clk clock.Clock, probeKey string) Shards {
+// NewShards returns the Shards of a client. probeKey returns a new key that the Redis user may read, and that nobody uses. It is
+// called concurrently. The caller must call [Shards.Close].
+func NewShards(client redis.UniversalClient, clk clock.Clock, probeKey func() string) Shards {
 	return Shards{client, NewBreaker(clk), probeKey}
 }
 
@@ -86,8 +87,12 @@ func (s Shards) observeAll(ctx context.Context, sent Epoch, keys []string, errs 
 	}
 }
 
-// IsReset reports whether err means that the other side has closed an established connection.
+// IsReset reports whether err means that the other side has closed an established connection. It is false for a skipped request,
+// whose error wraps that of an earlier one.
 func IsReset(err error) bool {
+	if isSkipped(err) {
+		return false
+	}
 	op, is := errors.AsType[*net.OpError](err)
 	return is && op.Op != "dial" && !op.Timeout() || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
 }
@@ -126,7 +131,7 @@ func (s Shards) ping(ctx context.Context, server redis.UniversalClient) error {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	pipe := server.Pipeline()
-	pipe.PTTL(ctx, s.probeKey)
+	pipe.PTTL(ctx, s.probeKey())
 	if _, err := redisscript.Exec(ctx, s.client, pipe); IsNoReply(err) && !errors.Is(err, redis.ErrClosed) {
 		return err
 	}

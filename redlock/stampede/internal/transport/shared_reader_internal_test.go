@@ -104,7 +104,7 @@ func noDial(context.Context, string, string) (net.Conn, error) {
 
 func sharedReaderOn(t *testing.T, client redis.UniversalClient) *SharedReader {
 	t.Helper()
-	s := NewShards(client, clock.Process(), "probe")
+	s := NewShards(client, clock.Process(), func() string { return "probe" })
 	r := NewSharedReader(NewReader(s))
 	t.Cleanup(func() { s.Close(); r.Close(); client.Close() })
 	return r

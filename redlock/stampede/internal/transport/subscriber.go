@@ -87,7 +87,8 @@ type Delivery struct {
 	Began Seq
 }
 
-// NewSubscriber returns a Subscriber that takes its moments from order. It does no I/O. The caller must call [Subscriber.Close].
+// NewSubscriber returns a Subscriber. order is the sequence of the Cache, so that the Cache can compare messages with its calls.
+// NewSubscriber does no I/O. The caller must call [Subscriber.Close].
 func NewSubscriber(client redis.UniversalClient, clk clock.Clock, order *Sequence) *Subscriber {
 	s := &Subscriber{
 		client:           client,
@@ -107,7 +108,8 @@ func NewSubscriber(client redis.UniversalClient, clk clock.Clock, order *Sequenc
 	return s
 }
 
-// Listen subscribes to a channel, and does what [Subscriber.Sync] does. The caller must call [Listener.Stop].
+// Listen subscribes to a channel, and sends a request whose answer separates older messages from newer ones. The caller must call
+// [Listener.Stop].
 func (s *Subscriber) Listen(channel string) *Listener {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -245,11 +247,12 @@ func (s *Subscriber) deliver(c *connection, channel string, m format.Message) {
 	if t == nil {
 		return
 	}
-	if t.lastEvent = s.sequence.Next(); s.expected.channel == channel {
-		s.stopExpecting()
-	}
 	if t.watcher != nil {
 		notify(t.watcher, m)
+	}
+	// The message counts as arrived only now. A read that has ended just before notify would otherwise expect another message.
+	if t.lastEvent = s.sequence.Next(); s.expected.channel == channel {
+		s.stopExpecting()
 	}
 	if len(t.listeners) == 0 {
 		return

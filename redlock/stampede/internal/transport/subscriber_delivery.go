@@ -28,7 +28,7 @@ type expectation struct {
 	due clock.Instant
 }
 
-// Expect reports that a read has shown a change, whose message cannot have arrived before the moment since. Unless a message arrives
+// Expect reports that a read found a change, and that its notification had not arrived at the moment since. Unless a message arrives
 // on the channel after that moment, the Subscriber replaces its connection. A message that is only late causes no replacement,
 // because the answers to later requests are behind it.
 func (s *Subscriber) Expect(channel string, since Seq) {

@@ -225,3 +225,27 @@ func TestSubscriber_KeepsItsConnectionWithoutPermissionToUnsubscribe(t *testing.
 		return len(admin.PubSubChannels(t.Context(), "*").Val()) <= maxUnwanted
 	})
 }
+
+// A racingReader is a watcher that takes the moment of a read that ends just before a notification reaches the local tier.
+type racingReader struct {
+	sequence *Sequence
+	readAt   Seq
+}
+
+func (*racingReader) Subscribed()      {}
+func (*racingReader) Unsubscribed()    {}
+func (r *racingReader) Changed(uint64) { r.readAt = r.sequence.Next() }
+
+func TestSubscriber_DoesNotExpectAMessageThatRacedWithTheRead(t *testing.T) {
+	client := redis.NewClient(&redis.Options{Dialer: noDial})
+	t.Cleanup(func() { client.Close() })
+	reader := &racingReader{sequence: new(Sequence)}
+	s := NewSubscriber(client, clock.Process(), reader.sequence)
+	s.Close() // the test delivers the message itself, so the Subscriber must not connect
+	s.Watch("a", reader)
+	close(s.topics["a"].confirmed)
+	s.deliver(new(connection), "a", format.Message{Kind: format.MsgInvalidated})
+	if s.Expect("a", reader.readAt); s.expected.channel != "" {
+		t.Error("the Subscriber expects a message that it has delivered, and would replace a healthy connection")
+	}
+}
