@@ -62,7 +62,7 @@ func newEngine(client redis.UniversalClient, queue string, cfg config, handle fu
 	return &engine{
 		client: client, queue: queue, names: keys, member: m, cfg: cfg, handle: handle, id: rand.Text(), clock: clock.System(),
 		jobs:     newJobTable(cfg.concurrency, cfg.prefetch),
-		reader:   &reader{client: client, member: m, private: true},
+		reader:   &reader{client: client, member: m, private: true, deadlines: new(deadlineProbe)},
 		noMover:  make(chan struct{}, 1),
 		ready:    make(chan *job, cfg.concurrency+cfg.prefetch),
 		outcomes: make(chan outcome, MaxCount),

@@ -25,6 +25,8 @@ type reader struct {
 	private bool
 	// createsGroup is true if a read creates a missing group. A Consumer does that itself; see restoreGroup.
 	createsGroup bool
+	// deadlines is shared by all readers of a Queue.
+	deadlines *deadlineProbe
 
 	// sharedUntil is when to try a private connection again, after one has failed to open. opened is when conn was taken
 	// from node. Only the reading goroutine uses these two fields.
@@ -48,6 +50,7 @@ const maxBlock = time.Second
 // read.
 func (r *reader) wait(ctx context.Context, count int64, block time.Duration) ([]redis.XMessage, error) {
 	deadline := time.Now().Add(block)
+	r.deadlines.run(ctx, r.client, r.member)
 	defer r.close()
 	defer r.interruptOn(ctx, context.WithoutCancel(ctx))()
 	var conn redisConn = r.client
@@ -171,15 +174,10 @@ func (r *reader) readGroup(ctx context.Context, conn redisConn, count int64, blo
 	if err := ctx.Err(); err != nil {
 		return nil, redisscript.NotSent(err)
 	}
-	wait := time.Duration(-1) // do not wait
-	if block > 0 {
-		wait = max(block, time.Millisecond) // 0 would wait forever
-	}
-	// The pipeline is never executed. It only builds the command, with a read timeout that allows for the wait.
-	cmd := noRetryRead{conn.Pipeline().XReadGroup(ctx, &redis.XReadGroupArgs{
-		Group: r.member.group, Consumer: r.member.consumer, Streams: []string{r.member.stream, ">"}, Count: count, Block: wait,
-	})}
-	if redisscript.AvoidsDeadlines(r.client) {
+	cmd := readCommand(ctx, conn, r.member, ">", count, block)
+	_, dedicated := conn.(*redis.Conn)
+	// The method read closes a private connection whose read is overdue, so such a read needs no deadline.
+	if r.private && dedicated && redisscript.AvoidsDeadlines(r.client) || r.deadlines.fail.Load() {
 		cmd = withoutReadTimeout(ctx, cmd)
 	}
 	_ = conn.Process(ctx, cmd) // cmd.Result returns the same error
@@ -197,11 +195,17 @@ type noRetryRead struct{ *redis.XStreamSliceCmd }
 
 func (noRetryRead) NoRetry() bool { return true }
 
-// withoutReadTimeout returns a copy of cmd for which go-redis sets no deadline of its own.
-func withoutReadTimeout(ctx context.Context, cmd noRetryRead) noRetryRead {
-	plain := redis.NewXStreamSliceCmd(ctx, cmd.Args()...)
-	plain.SetFirstKeyPos(int8(len(cmd.Args()) - 2)) // the arguments end with the stream and its ID
-	return noRetryRead{plain}
+// readCommand returns a command that reads the entries after id, with a read timeout that allows for the wait. With block 0 it does
+// not wait.
+func readCommand(ctx context.Context, conn redisConn, m member, id string, count int64, block time.Duration) noRetryRead {
+	wait := time.Duration(-1) // do not wait
+	if block > 0 {
+		wait = max(block, time.Millisecond) // 0 would wait forever
+	}
+	// The pipeline is never executed. It only builds the command.
+	return noRetryRead{conn.Pipeline().XReadGroup(ctx, &redis.XReadGroupArgs{
+		Group: m.group, Consumer: m.consumer, Streams: []string{m.stream, id}, Count: count, Block: wait,
+	})}
 }
 
 // A redisConn is a client, or a single connection of one.
@@ -223,6 +227,9 @@ func (r *reader) connection(ctx context.Context, server *redis.Client) (*redis.C
 		if r.private {
 			r.node = redis.NewClient(privateOptions(server.Options()))
 		}
+	}
+	if node := r.node; r.private && redisscript.AvoidsDeadlines(node) { // nothing else would end the wait for CLIENT ID
+		defer time.AfterFunc(deadAfter, func() { _ = node.Close() }).Stop()
 	}
 	r.conn, r.opened = r.node.Conn(), time.Now()
 	id, err := r.conn.ClientID(ctx).Result()

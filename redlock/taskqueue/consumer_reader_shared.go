@@ -33,6 +33,7 @@ func isSentinelClient(c *redis.Client) bool { return c.Options().Addr == "Failov
 // readShared reads new entries through the client's pool. If other consumers already wait on half of the pool's connections,
 // it polls instead of waiting, so that outcomes, extensions and the application's own commands get through.
 func (r *reader) readShared(ctx context.Context, node *redis.Client, count int64, block time.Duration) ([]redis.XMessage, error) {
+	r.deadlines.run(ctx, r.client, r.member)
 	if node == nil || block <= 0 { // the size of the pool is unknown, or does not matter
 		return r.readOn(ctx, r.client, count, min(block, sharedBlock))
 	}

@@ -40,7 +40,9 @@ func (f *fetcher) search(ctx context.Context, room int) time.Duration {
 // the entries of an earlier process with that name. Later they are entries whose delivery was in a lost reply.
 func (f *fetcher) recoverOwn(ctx context.Context, room int) {
 	c := f.reclaimCall(room)
-	c.from, c.sameDelivery = f.member.consumer, f.ownRecovered
+	// While suspects of the earlier process are left, the script cannot tell them from the entries of a lost reply. Unless it counts
+	// the delivery, it would not recognize the suspects, and they would run together.
+	c.from, c.sameDelivery = f.member.consumer, f.ownRecovered && !f.leftovers.ownSuspects
 	result, ok := f.reclaim(ctx, c)
 	f.needsRecovery = !ok || result.endedEarly
 	f.leftovers.ownSuspects = f.leftovers.ownSuspects || result.suspectsLeft && !f.ownRecovered
@@ -57,8 +59,8 @@ func (f *fetcher) fetchBesideSuspects(ctx context.Context, room int, now time.Ti
 	case f.leftovers.ownSuspects && f.jobs.suspectCapacity() > 0:
 		c := f.reclaimCall(room)
 		c.from = f.member.consumer
-		result, _ := f.reclaim(ctx, c) // after an error, a search finds the suspects when their visibility timeout has expired
-		f.leftovers.ownSuspects = result.suspectsLeft || result.endedEarly
+		result, ok := f.reclaim(ctx, c)
+		f.leftovers.ownSuspects = !ok || result.suspectsLeft || result.endedEarly
 	case f.jobs.suspectSettling(now), f.canContinueSearch(): // keep the worker for the next suspect
 		f.waitForRoom(ctx, sharedPollInterval)
 	default:

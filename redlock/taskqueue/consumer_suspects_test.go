@@ -90,3 +90,30 @@ func TestConsumer_ReclaimsTasksSuspectedOfCrashesOneAtATime(t *testing.T) {
 		}
 	})
 }
+
+// After a failed command, a consumer recovers the entries that are pending under its name. Those include the suspects of an earlier
+// process with that name, which must still run one at a time and count a delivery.
+func TestConsumer_RunsOwnSuspectsOneAtATimeAfterFailedCommand(t *testing.T) {
+	simulate(t, func(t *testing.T, s *simulation, c *redis.Client) {
+		const suspects, takes = 5, 2 * time.Second
+		publishMany(t, c, suspects, "suspect")
+		var l timeline
+		for death := range 2 {
+			crash := s.start(l.handler(between(time.Hour, time.Hour)), taskqueue.WithName("same"), taskqueue.WithConcurrency(suspects))
+			l.await(t, "suspect", (death+1)*suspects)
+			crash()
+		}
+		var events journal
+		s.start(l.handler(between(takes, takes)), taskqueue.WithName("same"), taskqueue.WithConcurrency(suspects), taskqueue.WithHooks(events.hooks()))
+		l.await(t, "suspect", 2*suspects+1)
+		s.mini.SetError("ERR passing fault")
+		time.Sleep(takes / 4)
+		s.mini.SetError("")
+		starts := l.await(t, "suspect", 3*suspects)[2*suspects:]
+		for i := range suspects - 1 {
+			if gap := starts[i+1].Sub(starts[i]); gap < takes || gap > 15*time.Second {
+				t.Errorf("suspect %d started %v after its predecessor, want between %v and 15s", i+1, gap, takes)
+			}
+		}
+	})
+}

@@ -64,6 +64,15 @@ func (s Steps) Repair(ctx context.Context) (lost bool, err error) {
 	return lost, err
 }
 
+// Repairer returns a function that runs the steps of one process's repair of the index, and reports whether a rebuild is unfinished.
+func (s Steps) Repairer() func(context.Context) (rebuilding bool, err error) {
+	r := repairer{onLost: func() {}}
+	return func(ctx context.Context) (bool, error) {
+		err := r.step(ctx, s.Client, s.names().tasks, true)
+		return r.rebuildPass != 0, err
+	}
+}
+
 // Maintain does the work that is due at the beginning of a leader's term.
 func (s Steps) Maintain(ctx context.Context, opts ...MaintainerOption) error {
 	m, err := NewMaintainer(s.Client, s.Queue, nil, opts...)

@@ -2,6 +2,7 @@ package taskqueue
 
 import (
 	"context"
+	"crypto/rand"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -23,6 +24,8 @@ type repairer struct {
 	// rebuildPass is the current pass of reindex.lua, or 0 if the index is not being rebuilt. rebuildCursors are its cursors.
 	rebuildPass    int
 	rebuildCursors []any
+	// rebuildToken identifies the current rebuild in the index.
+	rebuildToken string
 	// onLost is called when a rebuild begins.
 	onLost func()
 }
@@ -63,7 +66,7 @@ func (r *repairer) sweep(ctx context.Context, client redis.UniversalClient, stre
 		return replyError(script.Sweep.Name, raw)
 	}
 	if r.fifoCursor, _ = reply[0].(string); reply[1] == any(int64(1)) && r.rebuildPass == 0 {
-		r.rebuildPass, r.rebuildCursors = 1, firstCursors("-")
+		r.rebuildPass, r.rebuildCursors, r.rebuildToken = 1, firstCursors("-"), rand.Text()
 		r.onLost()
 	}
 	return nil
@@ -75,7 +78,7 @@ const rebuildSteps = 20
 // rebuild continues to rebuild the index, if that has begun.
 func (r *repairer) rebuild(ctx context.Context, client redis.UniversalClient, stream string) error {
 	for step := 0; step < rebuildSteps && r.rebuildPass > 0; step++ {
-		raw, err := run(ctx, client, indexCall(script.Reindex, stream, append(r.rebuildCursors, r.rebuildPass)...))
+		raw, err := run(ctx, client, indexCall(script.Reindex, stream, append(r.rebuildCursors, r.rebuildPass, r.rebuildToken)...))
 		if err != nil {
 			return err
 		}

@@ -1,6 +1,8 @@
 package taskqueue_test
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"strconv"
 	"testing"
@@ -68,6 +70,62 @@ func TestRepair_RebuildsLostIndex(t *testing.T) {
 				testkit.Must(t, q.Finish(ctx, entry.Attempt))
 			}
 		})
+	}
+}
+
+// A rebuild is interrupted after the first step of its second pass, which has indexed the oldest waiting tasks.
+func TestRepair_SurvivesInterruptedRebuild(t *testing.T) {
+	t.Parallel()
+	const tasks = 3000
+	for _, event := range []string{"process exits", "index is lost again", "another process has begun after a second loss"} {
+		t.Run(event, func(t *testing.T) {
+			t.Parallel()
+			c, ctx := newClient(t), t.Context()
+			createGroups(t, c, taskqueue.DefaultGroup)
+			publishMany(t, c, tasks, "task", taskqueue.OneAtATime("ada"))
+			testkit.Must(t, c.Del(ctx, turnsKey).Err())
+			repair := interruptedRepairer(t, c)
+			if event == "process exits" {
+				repair = taskqueue.Steps{Client: c, Queue: queue}.Repairer()
+			} else {
+				testkit.Must(t, c.Del(ctx, turnsKey).Err())
+			}
+			if event == "another process has begun after a second loss" {
+				testkit.Must(t, c.ZAdd(ctx, turnsKey, redis.Z{Member: "0:0:!other"}).Err())
+			}
+			for step, rebuilding := 0, true; step < 2 || rebuilding; step++ {
+				var err error
+				rebuilding, err = repair(ctx)
+				testkit.Must(t, err)
+			}
+			if admitted, indexed := c.XLen(ctx, tasksKey).Val(), c.ZCard(ctx, turnsKey).Val(); admitted != 1 || indexed != tasks {
+				t.Errorf("the stream has %d tasks and the index has %d members, want 1 and %d", admitted, indexed, tasks)
+			}
+		})
+	}
+}
+
+// interruptedRepairer returns a repairer whose rebuild has failed once, as soon as the index had a waiting task.
+func interruptedRepairer(t *testing.T, c *redis.Client) func(context.Context) (bool, error) {
+	t.Helper()
+	errInterrupted, interrupted := errors.New("interrupted"), false
+	own := client(t, &redis.Options{Addr: c.Options().Addr})
+	own.AddHook(commandHook(func(ctx context.Context, cmd redis.Cmder, next redis.ProcessHook) error {
+		if !interrupted && c.ZCard(ctx, turnsKey).Val() > 2 { // more than the marker and the first task
+			interrupted = true
+			cmd.SetErr(errInterrupted)
+			return errInterrupted
+		}
+		return next(ctx, cmd)
+	}))
+	repair := taskqueue.Steps{Client: own, Queue: queue}.Repairer()
+	for {
+		rebuilding, err := repair(t.Context())
+		if !rebuilding || err != nil && !interrupted {
+			t.Fatalf("the rebuild has ended before the interruption, with the error %v", err)
+		} else if interrupted {
+			return repair
+		}
 	}
 }
 

@@ -26,7 +26,8 @@ import (
 type Queue struct {
 	client redis.UniversalClient
 	// sharded is true for a Cluster or Ring client, which selects the server by a key's hash tag.
-	sharded bool
+	sharded   bool
+	deadlines *deadlineProbe
 }
 
 // NewQueue returns a Queue on a client: standalone, Sentinel, Cluster or Ring. It does no I/O. If the client is nil,
@@ -35,7 +36,7 @@ func NewQueue(client redis.UniversalClient) (*Queue, error) {
 	if err := configError(redisscript.CheckClient(client)); err != nil {
 		return nil, err
 	}
-	return &Queue{client: client, sharded: redisscript.IsSharded(client)}, nil
+	return &Queue{client: client, sharded: redisscript.IsSharded(client), deadlines: new(deadlineProbe)}, nil
 }
 
 // Publish adds a task to a stream and returns the ID of its entry. A missing stream is created. The entry has the
@@ -96,7 +97,7 @@ func (q *Queue) Consume(ctx context.Context, c ConsumeArgs) ([]Entry, error) {
 	if err := c.validate(ctx); err != nil {
 		return nil, err
 	}
-	r := &reader{client: q.client, member: member{c.Stream, c.Group, c.Consumer}.clone(), createsGroup: true}
+	r := &reader{client: q.client, member: member{c.Stream, c.Group, c.Consumer}.clone(), createsGroup: true, deadlines: q.deadlines}
 	messages, err := r.readOn(ctx, q.client, c.Count, 0)
 	if c.Block > 0 && err == nil && len(messages) == 0 {
 		messages, err = r.wait(ctx, c.Count, c.Block)

@@ -92,7 +92,8 @@ func (s *streamServer) refusal(peer *server.Peer, name string, args []string) st
 	return text
 }
 
-// snapshotScript returns the commands that recreate the queue's tasks, groups and index. The other keys expire within seconds.
+// snapshotScript returns the commands that recreate the queue's tasks, groups and index. It leaves out all other keys, such as the
+// dead letters and the state of schedules.
 const snapshotScript = `local commands, now = {}, redis.call('TIME')[1] * 1000
 for _, key in ipairs({KEYS[2], KEYS[3]}) do
   local members = redis.call('ZRANGE', key, 0, -1, 'WITHSCORES')

@@ -31,9 +31,12 @@ local function is_gone(turn, location)
   return true
 end
 
--- is_index_lost reports whether the task that has waited longest for its ordering key is missing from the index. No script
--- would ever admit such a task.
+-- is_index_lost reports whether a rebuild is unfinished, or the task that has waited longest for its ordering key is missing
+-- from the index. No script would ever admit such a task.
 local function is_index_lost()
+  if #members('[' .. REBUILDING, '(' .. AFTER_REBUILDING, 1) > 0 then
+    return true
+  end
   local member, score = read_delayed('ZRANGEBYSCORE', '-inf', '(0', 'WITHSCORES', 'LIMIT', 0, 1)
   local turn = field(unpacked(member or '') or {}, 'turn') or ''
   local position = fifo_of(turn) and tonumber(sub(turn, -16))

@@ -38,6 +38,10 @@ local function members(from, to, count)
   return redis.call('ZRANGE', index, from, to, 'BYLEX', 'LIMIT', '0', count)
 end
 
+-- While the index is being rebuilt, it has a marker for each caller of reindex.lua: REBUILDING followed by the caller's token.
+-- Markers sort before all other members, where no other read of the index finds them, in earlier versions either.
+local REBUILDING, AFTER_REBUILDING = '0:0:!', '0:0:"'
+
 -- Changes to the index, and removals of delayed tasks, are buffered until flush. Buffering saves commands. It also keeps a
 -- set from becoming empty halfway through a script, which matters during a Cluster slot migration: Redis deletes a set that
 -- becomes empty, and the source node of a migration aborts a script that touches a missing key.

@@ -19,8 +19,9 @@ local function digest_of(member)
   return #member .. redis.sha1hex(sub(member, -65536))
 end
 
--- resume finds the task at a cursor. It returns the first two items of the task's bookmark, its member and its score. If other
--- tasks were added or removed, the rank in a bookmark is outdated, and resume may return a task that was already read.
+-- resume finds the task at a cursor. It returns the task's rank, the number of earlier tasks with the same score and prefix,
+-- its member and its score. If other tasks were added or removed, the rank in a bookmark is outdated, and resume may return a
+-- task that was already read.
 local function resume(cursor, max_score)
   local rank, alike, score, prefix, digest = unpack(unpacked(cursor) or {})
   local member
