@@ -2,6 +2,7 @@ package campaign
 
 import (
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"github.com/quorumlock/quorumlock/chaos/experiment"
@@ -216,9 +217,12 @@ const (
 
 // mixed plays the faults of mixedFaultKinds in turn, as many as there is time for.
 func mixed(p Plan, s *experiment.Scenario) {
-	d := newFaultGenerator(p, "mixed")
+	d, kinds := newFaultGenerator(p, "mixed"), mixedFaultKinds
+	if p.Servers > 0 { // with many servers, only a pause puts a program's lock at risk, and a single one may find no rival waiting
+		kinds = slices.Concat(kinds[:4], []experiment.FaultKind{experiment.StopClient}, kinds[4:6], []experiment.FaultKind{experiment.StopClient}, kinds[6:])
+	}
 	for i, at := 0, mixedHealthy; at < d.total; i++ {
-		kind := mixedFaultKinds[i%len(mixedFaultKinds)]
+		kind := kinds[i%len(kinds)]
 		if p.lacks(kind) {
 			continue
 		}

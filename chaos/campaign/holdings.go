@@ -7,15 +7,20 @@ import (
 	"github.com/quorumlock/quorumlock/chaos/experiment"
 )
 
-// A holding is the period from a client's grant to its release or loss. Without either, it lasts until the lease expires.
+// A holding is the period from a client's grant to its release or loss. Without either, it lasts until the lease expires
+// or the lock is granted again.
 type holding struct {
 	client, lock string
 	from, to     time.Duration
 	ttl          time.Duration
 	end          ending
+	// seen is the time of the last event in which the client held the lock.
+	seen time.Duration
+	// renewed is true if the client has logged a renewal.
+	renewed bool
 	// next is the next grant of the lock to another client, or nil.
 	next *holding
-	// inDemand is true if the clients competed for the lock. Only then is it the lock's merit that it had no second holder.
+	// inDemand is true if the clients competed for the lock. Without competition, even a broken lock has no second holder.
 	inDemand bool
 }
 
@@ -34,6 +39,9 @@ func holdings(h experiment.History) (list []holding) {
 	open := make(map[experiment.LeaseID]int)
 	for _, e := range h {
 		i, isOpen := open[e.ID()]
+		if isOpen && e.Held {
+			list[i].seen = e.At
+		}
 		switch {
 		case e.Kind == experiment.Acquired && !isOwn(e.Name):
 			open[e.ID()], list = len(list), append(list, holding{client: e.Client, lock: e.Name, from: e.At, to: e.At + e.Remaining, ttl: e.Remaining})
@@ -42,11 +50,12 @@ func holdings(h experiment.History) (list []holding) {
 			list[i].to, list[i].end = e.At, endingOf(&e)
 			delete(open, e.ID())
 		case e.Kind == experiment.Extended:
-			list[i].to = e.At + e.Remaining
+			list[i].to, list[i].renewed = e.At+e.Remaining, true
 		case e.Held:
 			list[i].to = max(list[i].to, e.At)
 		}
 	}
+	inferReleases(list)
 	linkSuccessors(list)
 	markDemand(list)
 	return list
@@ -60,6 +69,19 @@ func endingOf(e *experiment.Event) ending {
 		return killed
 	}
 	return lost
+}
+
+// inferReleases treats a holding without a logged end as released if its lock was granted again well before its expiry. Programs need
+// not log their releases, and an ordinary handover must not look like the effect of a fault.
+func inferReleases(list []holding) {
+	nextGrant := make(map[string]time.Duration) // by lock
+	for i := range slices.Backward(list) {
+		l := &list[i]
+		if next, ok := nextGrant[l.lock]; ok && l.end == unended && next < l.to-l.ttl/10 {
+			l.to, l.end = max(l.seen, next), released
+		}
+		nextGrant[l.lock] = l.from
+	}
 }
 
 // linkSuccessors sets next in each holding.
@@ -80,8 +102,24 @@ func (l holding) passedOn() bool { return l.next != nil }
 // takenBefore reports whether another client acquired the lock before the given time.
 func (l holding) takenBefore(t time.Duration) bool { return l.next != nil && l.next.from < t }
 
-// outlastsTTL reports whether the client finished a job that was longer than the TTL, and so depended on a renewal.
-func (l holding) outlastsTTL() bool { return l.end == released && l.to-l.from > l.ttl }
+// dependsOnRenewal reports whether a program has jobs that are longer than the TTL. A stall can make any job that long, so the evidence
+// is a long job with a logged renewal, or that at least a tenth of the finished jobs were long.
+func dependsOnRenewal(list []holding) bool {
+	finished, long := 0, 0
+	for _, l := range list {
+		if l.end != released {
+			continue
+		}
+		finished++
+		if l.to-l.from > l.ttl {
+			if l.renewed {
+				return true
+			}
+			long++
+		}
+	}
+	return long > 0 && 10*long >= finished
+}
 
 // takeover is how long a client that wants a free lock may take to acquire it.
 const takeover = 500 * time.Millisecond
@@ -89,8 +127,9 @@ const takeover = 500 * time.Millisecond
 // several is how many grants of one lock are no coincidence.
 const several = 5
 
-// markDemand sets inDemand in each holding. Programs need not log their failed attempts, so the evidence is that other clients acquire
-// a lock as soon as it is free. That must happen several times to the lock or, because a short run has few grants, to a tenth of all leases.
+// markDemand sets inDemand in each holding. Programs need not log their failed attempts, so the evidence is a quick handover: another
+// client acquires a lock as soon as it is free. A lock is in demand if it has several quick handovers. Because a short run has few grants,
+// all locks are also in demand if at least a tenth of all holdings end in a quick handover.
 func markDemand(list []holding) {
 	all, byLock := 0, make(map[string]int)
 	for _, l := range list {

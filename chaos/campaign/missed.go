@@ -159,11 +159,27 @@ func (f interval) waitingPreventsLoss(promotion *experiment.Event, held []holdin
 	return (!granted || f.kind.Topology() == experiment.Replicated) && slices.ContainsFunc(held, func(l holding) bool { return l.inDemand })
 }
 
+// withoutIgnoredWaits returns the history of a program without the WAIT commands of each promotion before which the program acquired a
+// lock although its only replica had stalled. Such a program ignores the result of WAIT, which therefore does not protect it.
+func withoutIgnoredWaits(h experiment.History) experiment.History {
+	held, h := holdings(h), slices.Clone(h)
+	for i, e := range h {
+		if e.Kind != experiment.Promoted || e.Fault.Topology() != experiment.Replicated {
+			continue
+		}
+		stalled := e.At - e.Remaining + replicationLag/2 // a grant from before the stall may be logged a little late
+		if slices.ContainsFunc(held, func(l holding) bool { return stalled <= l.from && l.from <= e.At }) {
+			h[i].Count = 0
+		}
+	}
+	return h
+}
+
 // discountMisses removes from the coverage the faults that could not have exposed a bug, and lists them in Missed. It returns the
 // number of faults that let the scenario pass. Unless the scenario tests only availability, these must be able to give a lock two holders.
 func (r *Run) discountMisses(h experiment.History) (total int) {
 	held, hits := holdings(h), make(map[experiment.FaultKind]int)
-	renews := slices.ContainsFunc(held, holding.outlastsTTL)
+	renews := dependsOnRenewal(held)
 	for _, f := range intervals(h) {
 		reason := f.miss(h, held, r.OnlyAvailability)
 		if (reason == "" || reason == missFinished && !renews) && (r.OnlyAvailability || f.testsSafety()) {

@@ -16,6 +16,7 @@ func inSeconds(s float64) time.Duration { return time.Duration(s*1000) * time.Mi
 
 // programRun judges the history of a program with a TTL of 2 s. leases is a list such as "c1 job 1 6 released, c2 job 7 8 lost": the
 // client, the lock, the seconds of the grant and of the end, and the kind of end, which may also be "killed".
+// The end "used" is a last use without a release, and "renewed" is a release that follows a renewal.
 func programRun(t *testing.T, scenario, leases string, more ...experiment.History) Run {
 	t.Helper()
 	s, err := Plan{Servers: 1, For: Shortest}.Named(scenario)
@@ -31,9 +32,13 @@ func programRun(t *testing.T, scenario, leases string, more ...experiment.Histor
 			{At: inSeconds(from), Kind: experiment.Acquired, Held: true, Remaining: ttl},
 			map[string]experiment.Event{
 				"released": {Kind: experiment.ReleaseInvoked, Held: true}, "lost": {Kind: experiment.Lost}, "killed": {Kind: experiment.Lost, Err: "killed"},
+				"used": {Kind: experiment.Observed, Held: true}, "renewed": {Kind: experiment.ReleaseInvoked, Held: true},
 			}[end],
 		}
 		events[2].At = inSeconds(to)
+		if end == "renewed" {
+			events = slices.Insert(events, 2, experiment.Event{At: inSeconds(from + 1), Kind: experiment.Extended, Held: true, Remaining: ttl})
+		}
 		for j := range events {
 			events[j].Client, events[j].Lease, events[j].Name = client, i+1, lock
 		}
@@ -90,6 +95,12 @@ func TestExternalPrograms_FaultCountsOnlyIfItCouldExposeABug(t *testing.T) {
 		"a cut of a short job, and a long TTL": {"cut-holder", cut, "c1 job 1 2 released" + rivals, missNoTakeover, false},
 		"a release that escapes the cut":       {"cut-holder", cut, "c1 job 1 1.001 released, c2 job 1.1 2 released", missNoTakeover, false},
 
+		"a cut after an unlogged release":     {"cut-holder", cut, "c1 job 0 0.5 used, c2 job 0.6 5 released, c1 own 0.9 1.5 used", missNoTakeover, false},
+		"a cut, and a late unlogged handover": {"cut-holder", cut, "c1 job 0 0.9 used, c2 job 1.1 2 used", missNoTakeover, false},
+		"a cut after two unlogged releases":   {"cut-holder", fault(experiment.Cut, "c1 n1", 1.9, 5), "c1 job 0 1 used, c1 job 1.1 1.8 used, c2 job 1.85 3 used", missNoLock, false},
+		"a cut, and an unlogged expiry":       {"cut-holder", cut, "c1 job 1 1.5 used, c2 job 3 4 used", "", true},
+		"a wipe and an unlogged release":      {"wipe", wipe, "c1 job 1.5 2.4 used, c2 job 2.5 3 used", missNoLoss, false},
+
 		"a wipe and a quarantine":            {"wipe", wipe, "c1 job 1 3 released" + rivals, "", true},
 		"a wipe, and clients that are idle":  {"wipe", wipe, "c1 job 1 3 released, c2 job 9 10 released", missNoLoss, false},
 		"a wipe of a lock without a rival":   {"wipe", wipe, "c1 own 1 3 released" + rivals, missNoRival, false},
@@ -144,7 +155,9 @@ func TestExternalPrograms_InconclusiveRunSaysWhatToChange(t *testing.T) {
 		`no lock ever passed from one client to another: the clients do not compete for locks such as "a", so use the names in CHAOS_LOCKS`: programRun(
 			t, "stop-client", "c1 a 1 4 released, c2 b 2 3 released", pause),
 		`the key "lock:report" on n1 had a TTL of 29s, so give each lock the TTL in CHAOS_TTL_MS (2s)`: programRun(t, "stop-client", late, pause, keyFound(9, "report", 29*time.Second)),
-		"no fault put a held lock at risk: lock on the servers":                                        programRun(t, "stop-client", late, pause),
+		"no fault put a held lock at risk: give each lock the TTL in CHAOS_TTL_MS (2s), and retry":     programRun(t, "stop-client", late, pause),
+		`risk: log "lost", not "released"`: programRun(t, "cut-holder", "c1 report 1 2.9 released, c2 report 3 6 released", fault(experiment.Cut, "c1 n1", 1, 4)),
+		"risk: hold each lock for longer":  programRun(t, "stop-client", late, pause, fault(experiment.StopClient, "c3", 1, 4), fault(experiment.StopClient, "c4", 1, 4)),
 	} {
 		if run.Failed() || !strings.Contains(run.Doubt, want) {
 			t.Errorf("the doubt is %q, want %q", run.Doubt, want)
@@ -192,6 +205,41 @@ func TestExternalPrograms_FailoverCountsOnlyIfItLosesHeldLock(t *testing.T) {
 			if run.OK() != tc.counts || run.Failed() || (len(run.Missed) == 0) != tc.counts {
 				t.Errorf("%s, %s: ok is %t with the doubt %q and the misses %q", scenario, name, run.OK(), run.Doubt, run.Missed)
 			}
+		}
+	}
+}
+
+// Replication stalls at 7 s, and the replica is promoted at 7.4 s.
+func TestExternalPrograms_IgnoredWaitDoesNotCount(t *testing.T) {
+	for leases, counts := range map[string]bool{
+		"c2 job 1 2 released":                                  true,
+		"c2 job 7.1 7.2 released":                              true, // a grant from before the stall that was logged late
+		"c2 job 7.2 7.3 released":                              false,
+		"c2 job 7.3 7.5 released":                              false,
+		"c2 job 7.2 7.3 released, c1 job 14.95 15.05 released": false,
+	} {
+		for _, kind := range []experiment.FaultKind{experiment.Failover, experiment.Failback} {
+			run := programRun(t, string(kind), leases+rivals, fault(kind, "n1", 7, 15),
+				experiment.History{{At: inSeconds(7.4), Kind: experiment.Promoted, Fault: kind, Node: "n1", Remaining: inSeconds(0.4), Count: 1}})
+			if run.OK() != counts || run.Failed() {
+				t.Errorf("%s, %s: ok is %t with the doubt %q and the misses %q", kind, leases, run.OK(), run.Doubt, run.Missed)
+			}
+		}
+	}
+}
+
+func TestExternalPrograms_OneSlowJobIsNoRenewal(t *testing.T) {
+	short := "c1 job 1 2 released, c2 job 3 4 released"
+	for i := range 10 {
+		short += fmt.Sprintf(", c2 job %d %d.5 released", 10+i, 10+i)
+	}
+	for long, passes := range map[string]bool{
+		", c3 job 30 33 released":                        true,
+		", c3 job 30 32.5 renewed":                       false,
+		", c3 job 30 33 released, c3 job 34 37 released": false,
+	} {
+		if run := programRun(t, "cut-holder", short+long, fault(experiment.Cut, "c1 n1", 1, 4)); run.OK() != passes || run.Failed() {
+			t.Errorf("with%s: ok is %t with the doubt %q", long[1:], run.OK(), run.Doubt)
 		}
 	}
 }

@@ -227,9 +227,12 @@ func (e entry) bootstrap(ctx context.Context, servers []*redis.Options) error {
 	return errors.Join(err, locker.Close())
 }
 
-// newQuietLocker returns a Locker that logs no warnings about its deployment. They would be about the harness's temporary servers,
+// newQuietLocker returns a Locker that logs no warnings about a group. They would be about the harness's temporary servers,
 // and read like findings.
 func newQuietLocker(topology experiment.Topology, servers []*redis.Options, opts []redlock.Option) (*redlock.Locker, error) {
+	if topology == experiment.Independent { // a URL would lose the password, the TLS configuration and the dialer
+		return redlock.New(servers, opts...)
+	}
 	var addrs []string
 	for _, server := range servers {
 		addrs = append(addrs, server.Addr)

@@ -1,13 +1,19 @@
 package campaign
 
 import (
+	"context"
 	"errors"
+	"net"
 	"reflect"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/redis/go-redis/v9"
+
 	"github.com/quorumlock/quorumlock/chaos/experiment"
+	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 )
 
 func TestPlan_RejectsShortDurationAndUnknownScenario(t *testing.T) {
@@ -125,5 +131,24 @@ func TestPlan_OmitsUnsupportedFaults(t *testing.T) {
 		if slices.ContainsFunc(s.Schedule, func(f experiment.Fault) bool { return f.Kind == experiment.FullDisk }) {
 			t.Errorf("%s has a full disk", s.Name)
 		}
+	}
+}
+
+func TestPlan_PrepareUsesTheOptionsOfIndependentServers(t *testing.T) {
+	s, err := Plan{}.Named("mixed")
+	testkit.Must(t, err)
+	listener, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0") // reserves an address, in case the dialer is ignored
+	testkit.Must(t, err)
+	defer listener.Close()
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	var dialed atomic.Bool
+	err = s.Prepare(ctx, []*redis.Options{{Addr: listener.Addr().String(), Dialer: func(context.Context, string, string) (net.Conn, error) {
+		dialed.Store(true)
+		cancel()
+		return nil, net.ErrClosed
+	}}})
+	if !dialed.Load() {
+		t.Errorf("Prepare did not use the server's dialer: %v", err)
 	}
 }

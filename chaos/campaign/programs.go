@@ -84,7 +84,7 @@ func endangersHolder(f experiment.Fault, nodes int) bool {
 // addDoubts adds to the run of a program what its invariants do not report: suspected violations, faults that show nothing,
 // and a program that does not recover.
 func (r *Run) addDoubts(h experiment.History, load experiment.Load) {
-	hits := r.discountMisses(h)
+	hits := r.discountMisses(withoutIgnoredWaits(h))
 	r.Assumed = trace.Assumptions(h, trace.DefaultClockError)
 	if r.Err != "" || slices.ContainsFunc(r.Report.Verdicts, func(v judge.Verdict) bool { return !v.OK() && !strings.HasPrefix(v.About, CheckPrefix) }) {
 		return
@@ -103,9 +103,9 @@ func (r *Run) whyUntested(h experiment.History, hits int, load experiment.Load) 
 	case stuck != "":
 		return stuck
 	case !slices.ContainsFunc(held, holding.passedOn):
-		return "no lock ever passed from one client to another: " + remedy(h, held, load)
+		return "no lock ever passed from one client to another: " + r.remedy(h, held, load)
 	case hits == 0 && len(r.Report.Least.Faults) > 0:
-		return "no fault put a held lock at risk: " + remedy(h, held, load)
+		return "no fault put a held lock at risk: " + r.remedy(h, held, load)
 	case len(r.Report.Short) > 0:
 		return "too little coverage: " + strings.Join(r.Report.Short, "; ") + ": raise --for"
 	}
@@ -113,7 +113,7 @@ func (r *Run) whyUntested(h experiment.History, hits int, load experiment.Load) 
 }
 
 // remedy returns what to change so that the faults can expose a bug of the program.
-func remedy(h experiment.History, held []holding, load experiment.Load) string {
+func (r *Run) remedy(h experiment.History, held []holding, load experiment.Load) string {
 	useTTL := fmt.Sprintf("give each lock the TTL in CHAOS_TTL_MS (%v)", load.TTL)
 	key := slices.IndexFunc(h, func(e experiment.Event) bool { return e.Kind == experiment.Found })
 	long := slices.IndexFunc(held, func(l holding) bool { return l.ttl > load.TTL })
@@ -128,8 +128,33 @@ func remedy(h experiment.History, held []holding, load experiment.Load) string {
 	case long >= 0:
 		return fmt.Sprintf("the program logs a TTL of %v, so %s", held[long].ttl, useTTL)
 	}
-	return "lock on the servers in REDIS_URL or CHAOS_SERVERS, " + useTTL + `, retry a held lock within half a second, hold each lock ` +
-		`for longer, log "lost" when the program gives up a lock, or raise --for`
+	return remedyOfMisses(r.Missed, useTTL)
+}
+
+// remedyOfMisses returns the remedy for the most frequent reason why faults did not count.
+func remedyOfMisses(missed []string, useTTL string) string {
+	const retry = "retry a held lock within half a second"
+	best, most := "raise --for", 0
+	for _, c := range []struct{ reason, remedy string }{
+		{missFinished, `log "lost", not "released", when a renewal fails, or raise --for`},
+		{missTTL, useTTL},
+		{missNoTakeover, useTTL + ", and " + retry},
+		{missNoLoss, "hold each lock for longer, and " + retry},
+		{missNoRival, "use the names in CHAOS_LOCKS, and " + retry},
+		{missNoLock, "hold each lock for longer"},
+		{missUnreached, "lock on the servers in REDIS_URL or CHAOS_SERVERS"},
+	} {
+		n := 0
+		for _, miss := range missed {
+			if strings.HasSuffix(miss, c.reason) {
+				n++
+			}
+		}
+		if n > most {
+			best, most = c.remedy, n
+		}
+	}
+	return best
 }
 
 // maxTTLAdvice returns the end of a sentence that says what to set, if the servers show that the program uses this project's

@@ -72,3 +72,11 @@ func TestReportTimeline_CountsOverlappingPausesSeparately(t *testing.T) {
 		t.Errorf("bands %+v and %d faults in the progress, want a pause of two clients and one of c3", got, w.progress.Faults)
 	}
 }
+
+func TestExternalPrograms_MixedPausesThreeHolders(t *testing.T) {
+	s, err := Plan{Servers: 5, For: 30 * time.Second}.Named("mixed")
+	pauses := slices.DeleteFunc(s.Schedule, func(f experiment.Fault) bool { return f.Kind != experiment.StopClient })
+	if err != nil || len(pauses) < 3 {
+		t.Errorf("%d pauses, want at least 3: %v", len(pauses), err)
+	}
+}

@@ -25,14 +25,14 @@ func (n *processNode) recordLastingKeys(ctx context.Context, c *redis.Client, lo
 	keys := c.Scan(ctx, 0, "", batch).Iterator()
 	for key := range keys.Vals(ctx) {
 		lock := lockOfKey(key, locks)
-		if lock == "" || lock != key && !holdsOwner(ctx, c, key) {
+		if lock == "" {
 			continue
 		}
 		left, err := c.PTTL(ctx, key).Result()
 		if err != nil {
 			return err
 		}
-		if left == noTTL || left > load.TTL {
+		if (left == noTTL || left > load.TTL) && (lock == key || holdsOwner(ctx, c, key, left != noTTL)) {
 			n.recorder.Append(experiment.Event{Kind: experiment.Found, Node: n.name, Name: lock, Data: key, Remaining: left})
 		}
 	}
@@ -49,8 +49,9 @@ func lockOfKey(key string, locks map[string]bool) string {
 	return ""
 }
 
-// holdsOwner reports whether the key's value can identify the owner of a lock. A number is more likely a counter of fencing tokens.
-func holdsOwner(ctx context.Context, c *redis.Client, key string) bool {
+// holdsOwner reports whether the key's value can identify the owner of a lock. A number that never expires is more likely
+// a counter of fencing tokens.
+func holdsOwner(ctx context.Context, c *redis.Client, key string, expires bool) bool {
 	value, err := c.Get(ctx, key).Result()
-	return err == nil && strings.Trim(value, "0123456789") != ""
+	return err == nil && (expires || strings.Trim(value, "0123456789") != "")
 }

@@ -19,6 +19,7 @@ func TestRecordLastingKeys_FindsOnlyLocksThatOutlastTheTTL(t *testing.T) {
 	testkit.Must(t, errors.Join(
 		c.Set(ctx, "report", "4711", 0).Err(), c.Set(ctx, "app:lock:order:7", "owner", time.Hour).Err(), c.HSet(ctx, "hash", "owner", 1).Err(),
 		c.Set(ctx, "short", "owner", time.Minute).Err(), c.Set(ctx, "token:report", "17", 0).Err(), c.Set(ctx, "redlock:x:report", "record", 0).Err(),
+		c.Set(ctx, "lock:order:7", "1", time.Hour).Err(), c.HSet(ctx, "cache:report", "rows", 1).Err(), c.Expire(ctx, "cache:report", time.Hour).Err(),
 		c.Set(ctx, "data", "value", 0).Err(), c.LPush(ctx, "queue:report", "task").Err(),
 	))
 	r := experiment.NewRecorder(func() time.Duration { return 0 }, nil)
@@ -31,7 +32,7 @@ func TestRecordLastingKeys_FindsOnlyLocksThatOutlastTheTTL(t *testing.T) {
 			t.Errorf("the key %q has the TTL %v", e.Data, e.Remaining)
 		}
 	}
-	if want := map[string]string{"report": "report", "app:lock:order:7": "order:7", "hash": "hash"}; !maps.Equal(got, want) {
+	if want := map[string]string{"report": "report", "app:lock:order:7": "order:7", "lock:order:7": "order:7", "hash": "hash"}; !maps.Equal(got, want) {
 		t.Errorf("found the keys and locks %q, want %q", got, want)
 	}
 }

@@ -73,7 +73,7 @@ func (d causeFinder) cause(first, next *lease) string {
 		}
 	}
 	mistake := d.mistake(first, next, expired)
-	explains := func(i injection) bool { return i.losesData() && (mistake == "" || i.wipes() && i.precedes(next)) }
+	explains := func(i injection) bool { return i.losesData() && i.precedes(next) && (mistake == "" || i.wipes()) }
 	if losses := d.injected(first, next, explains); losses != "" && !expired {
 		return fmt.Sprintf("the injected %s: the server lost its data, including the lock held by %s", losses, brief(first.id.Client))
 	}

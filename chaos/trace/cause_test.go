@@ -66,6 +66,7 @@ func TestExplained_BlamesServerOnlyIfNoClientMistakeExplainsOverlap(t *testing.T
 		"a release and a restart":           {freed, experiment.Kill, 3.2, 3.5, release, server},
 		"a release and a wipe":              {freed, experiment.Wipe, 3.5, 3.5, "the injected wipe", release},
 		"a wipe that the grant has started": {freed, experiment.Wipe, 4.11, 4.11, release, "wipe"},
+		"a race that has started a wipe":    {"4 a granted ttl=2, 4.05 b granted", experiment.Wipe, 0.06, 0.06, "not atomic", "wipe"},
 
 		"a slow first grant":           {rows: "0 a asked, 1.5 a granted ttl=2, 2.5 b granted", want: "a learned of its grant late"},
 		"a slow second grant":          {rows: "0 b asked, 2.5 a granted ttl=2, 3 b granted ttl=2", want: "b learned of its grant late"},

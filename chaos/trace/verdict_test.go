@@ -209,7 +209,7 @@ func TestScan_TruncatesLongLinesInMessages(t *testing.T) {
 // locking.
 func TestExplained_BlamesOverlapOnInjectedWipeRatherThanOnProgram(t *testing.T) {
 	h := read(t, 0, jsonLines("0 a granted ttl=10, 0.05 b granted, 5 a valid, 6 b valid")).History
-	wipe := experiment.History{{At: 60 * time.Millisecond, Kind: experiment.FaultBegan, Fault: experiment.Wipe, Node: "n1"}}
+	wipe := experiment.History{{At: 30 * time.Millisecond, Kind: experiment.FaultBegan, Fault: experiment.Wipe, Node: "n1"}}
 	violations := trace.Explained(judge.MutualExclusion, 0).Check(experiment.MergeHistories(h, wipe))
 	if len(violations) != 1 || !strings.Contains(violations[0].Text, "likely cause: the injected wipe of n1") || strings.Contains(violations[0].Text, "not atomic") {
 		t.Errorf("%+v, want one violation that blames the wipe", violations)

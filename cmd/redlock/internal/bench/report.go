@@ -85,7 +85,7 @@ func (p Report) String() string {
 	}
 	b.WriteString(".\n")
 	for _, node := range p.Unavailable {
-		fmt.Fprintf(&b, "Warning: %s did not grant locks all the time, so these are not the figures of all nodes.\n", node)
+		fmt.Fprintf(&b, "Warning: %s was unavailable for part of the run, so these are not the figures of all nodes.\n", node)
 	}
 	switch {
 	case len(reasons) > 0:
