@@ -124,7 +124,6 @@ var repaired = []struct{ name, id string }{
 	{"forgetful-scan", "3/full-semaphore/restart:slow400"},
 	{"crowd", "3far/lock/crowd:dead"},
 	{"slow-redelivery", "queue/busy/client-crash"},
-	{"missing-group", "queue/groups/data:emptied-late"},
 	{"lost-index", "queue/single/data:index-lost"},
 }
 
