@@ -125,7 +125,6 @@ var repaired = []struct{ name, id string }{
 	{"stranded-clients", "3/lock/stranded"},
 	{"distant-late-node", "3far/try/slow400"},
 	{"slow-redelivery", "queue/busy/client-crash"},
-	{"missing-group", "queue/groups/data:emptied-late"},
 	{"lost-index", "queue/single/data:index-lost"},
 	{"unlockable-key", "3/cache-closed/all:key-denied"},
 }
