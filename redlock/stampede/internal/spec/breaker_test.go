@@ -131,17 +131,21 @@ func TestOneEvent_DoesNotGetAServerSkipped(t *testing.T) {
 
 // go-redis cannot check an idle TLS connection, so after a reset each connection of the pool fails one request.
 func TestOneReset_OfIdleTLSConnectionsDoesNotGetAServerSkipped(t *testing.T) {
-	simulate(t, func(w *world) {
-		c := w.cacheOn(w.clientLikeTLS())
-		w.readMany(c, 12)()
-		w.link.Reset()
-		for range 100 {
-			if got := w.peek(w.t.Context(), c); strings.Contains(got, "skipped") {
-				t.Fatal(got)
-			}
-			time.Sleep(100 * time.Microsecond)
-		}
-	})
+	for name, pause := range map[string]time.Duration{"calls meet them": 0, "probes meet them": 5 * time.Millisecond} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, func(w *world) {
+				c := w.cacheOn(w.clientLikeTLS())
+				w.readMany(c, 12)()
+				w.link.Reset()
+				for range 20 {
+					if got := w.peek(w.t.Context(), c); strings.Contains(got, "skipped") {
+						w.t.Fatal(got)
+					}
+					time.Sleep(pause)
+				}
+			})
+		})
+	}
 }
 
 func TestShortOutage_IsOverSoonAfterTheServerIsBack(t *testing.T) {
