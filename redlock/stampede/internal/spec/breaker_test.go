@@ -5,6 +5,7 @@ package spec_test
 import (
 	"context"
 	"fmt"
+	"io"
 	"os"
 	"strings"
 	"sync"
@@ -146,6 +147,32 @@ func TestOneReset_OfIdleTLSConnectionsDoesNotGetAServerSkipped(t *testing.T) {
 			})
 		})
 	}
+}
+
+// resetReads is a hook that fails every GET at once, as a connection does that the other side has closed.
+type resetReads struct{ noHooks }
+
+func (resetReads) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return func(ctx context.Context, cmds []redis.Cmder) error {
+		if cmds[0].Name() == "get" {
+			return io.EOF
+		}
+		return next(ctx, cmds)
+	}
+}
+
+// Calls can meet many broken connections in a row before the first probe has its reply.
+func TestOneReset_IsNotCountedForEachConnection(t *testing.T) {
+	simulate(t, func(w *world) {
+		client := w.client()
+		client.AddHook(resetReads{})
+		c := w.cacheOn(client)
+		for range 10 {
+			if got := w.peek(w.t.Context(), c); strings.Contains(got, "skipped") {
+				w.t.Fatal(got)
+			}
+		}
+	})
 }
 
 func TestShortOutage_IsOverSoonAfterTheServerIsBack(t *testing.T) {

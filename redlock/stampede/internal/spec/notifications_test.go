@@ -215,8 +215,8 @@ func TestLocal_DistrustsALateAnswer(t *testing.T) {
 		testkit.Must(t, writer.Put(w.t.Context(), key, "old", time.Hour))
 		w.warmUp(p.Cache)
 		w.delayNotifications(maxDelay)
-		time.Sleep(time.Second) // the answer to the first check is in transit
-		thaw := p.host.Halt(false)
+		time.Sleep(time.Second)   // the answer to the first check is in transit
+		thaw := p.host.Halt(true) // a suspension also delays the timer that would give up the connection
 		w.delayNotifications(time.Minute)
 		testkit.Must(t, writer.Put(w.t.Context(), key, "new", time.Hour))
 		time.Sleep(maxUnheard)
