@@ -5,6 +5,7 @@ package spec_test
 import (
 	"context"
 	"fmt"
+	"io"
 	"os"
 	"strings"
 	"sync"
@@ -165,15 +166,45 @@ func TestOneEvent_DoesNotGetAServerSkipped(t *testing.T) {
 
 // go-redis cannot check an idle TLS connection, so after a reset each connection of the pool fails one request.
 func TestOneReset_OfIdleTLSConnectionsDoesNotGetAServerSkipped(t *testing.T) {
+	for name, pause := range map[string]time.Duration{"calls meet them": 0, "probes meet them": 5 * time.Millisecond} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, func(w *world) {
+				c := w.cacheOn(w.clientLikeTLS())
+				w.readMany(c, 12)()
+				w.link.Reset()
+				for range 20 {
+					if got := w.peek(w.t.Context(), c); strings.Contains(got, "skipped") {
+						w.t.Fatal(got)
+					}
+					time.Sleep(pause)
+				}
+			})
+		})
+	}
+}
+
+// resetReads is a hook that fails every GET at once, as a connection does that the other side has closed.
+type resetReads struct{ noHooks }
+
+func (resetReads) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return func(ctx context.Context, cmds []redis.Cmder) error {
+		if cmds[0].Name() == "get" {
+			return io.EOF
+		}
+		return next(ctx, cmds)
+	}
+}
+
+// Calls can meet many broken connections in a row before the first probe has its reply.
+func TestOneReset_IsNotCountedForEachConnection(t *testing.T) {
 	simulate(t, func(w *world) {
-		c := w.cacheOn(w.clientLikeTLS())
-		w.readMany(c, 12)()
-		w.link.Reset()
-		for range 100 {
+		client := w.client()
+		client.AddHook(resetReads{})
+		c := w.cacheOn(client)
+		for range 10 {
 			if got := w.peek(w.t.Context(), c); strings.Contains(got, "skipped") {
-				t.Fatal(got)
+				w.t.Fatal(got)
 			}
-			time.Sleep(100 * time.Microsecond)
 		}
 	})
 }
