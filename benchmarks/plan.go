@@ -137,7 +137,7 @@ func capacityWorkloads(callers ...int) (workloads []lock.Workload) {
 	return workloads
 }
 
-// PublishedPlan measures only the workloads of [FullPlan] that docs/benchmarks.md shows, with fewer rounds. It takes about
+// PublishedPlan measures only the workloads of [FullPlan] that docs/design/benchmarks.md shows, with fewer rounds. It takes about
 // 25 minutes.
 func PublishedPlan() Plan {
 	p := FullPlan()

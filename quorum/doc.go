@@ -31,7 +31,7 @@
 // # Reading the source
 //
 // The file doc.go continues with a tour of the implementation: the concurrent fan-out, and the path of an acquire, a
-// renewal and a release from the caller to the Lua scripts and back. docs/audit.md lists the safety rules, which are pure functions
+// renewal and a release from the caller to the Lua scripts and back. docs/design/audit.md lists the safety rules, which are pure functions
 // in the internal package rules.
 package quorum
 

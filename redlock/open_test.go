@@ -49,9 +49,9 @@ func TestNewWithClients_RejectsInvalidClients(t *testing.T) {
 }
 
 func TestDocs_TopologyURLsParse(t *testing.T) {
-	page, err := os.ReadFile("../docs/topologies.md")
+	page, err := os.ReadFile("../docs/reference/connections.md")
 	testkit.Must(t, err)
-	groups, err := os.ReadFile("../docs/replicated-groups.md")
+	groups, err := os.ReadFile("../docs/reference/replicas.md")
 	testkit.Must(t, err)
 	urls := regexp.MustCompile("rediss?(\\+\\w+)?://[^\\s`\",]+").FindAllString(string(page)+string(groups), -1)
 	if len(urls) < 3 {

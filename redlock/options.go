@@ -43,7 +43,7 @@ type Option interface{ applyLocker(*config) }
 type AcquireOption interface{ applyAcquire(*leaseConfig) }
 
 // A LeaseOption can be given to a Locker, as the default of all its leases, and to a single call. The packages that
-// share the Locker, such as stampede and leader, override some of these defaults; see docs/leases.md.
+// share the Locker, such as stampede and leader, override some of these defaults; see docs/reference/locks.md.
 type LeaseOption interface {
 	Option
 	AcquireOption

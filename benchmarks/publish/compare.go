@@ -147,11 +147,11 @@ func (r *report) summary() string {
 		}
 		found := measure.Where(r.findings, func(f finding) bool { return f.topic == first.topic })
 		lines = append(lines, []string{
-			fmt.Sprintf("[%s](#%s)", first.topic, first.anchor),
+			fmt.Sprintf("[%s](design/benchmarks.md#%s)", first.topic, first.anchor),
 			tally(found, wins), whole(len(withOutcome(found, ties))), tally(found, loses),
 		})
 	}
-	return paragraph("Of the %d comparisons with the best competitor on this page, quorumlock wins %d and loses %d.",
+	return paragraph("Of the %d comparisons with the best competitor, quorumlock wins %d and loses %d.",
 		len(r.findings), len(withOutcome(r.findings, wins)), len(withOutcome(r.findings, loses))) +
 		markdownTable([]string{"Benchmark", "Wins", "Ties", "Losses"}, lines)
 }

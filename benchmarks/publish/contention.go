@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/quorumlock/quorumlock/benchmarks/internal/plot"
@@ -31,7 +32,8 @@ func describeRivals(rivals lock.Rivals) string {
 func (r *report) contention() string {
 	plan := r.Plan.HandOff
 	return r.image("contention.svg", r.contentionPlot()) +
-		paragraph("Each caller holds the lock for %s, releases it, pauses or not, and asks again. Each figure is the median of %s of %s. "+
+		paragraph("Each caller holds the lock for %s, releases it, pauses or not, and asks again. Each figure in the tables is the median "+
+			"of %s of %s. The plot pools the calls of all rounds, so its p99 differs where the rounds vary. "+
 			"A wait is cut off when its round ends, so a longest wait of %[3]s means that a caller waited for the whole round.",
 			duration(plan.Hold), count(r.Plan.Rounds, "round"), duration(plan.For)) +
 		r.contentionTable(1) + r.contentionTable(plan.Nodes)
@@ -73,21 +75,34 @@ func (r *report) contentionPlot() plot.Sheet {
 		X:     plot.Axis{Label: "percentile of all calls", Scale: plot.Nines, Format: func(q float64) string { return "p" + number(100*q) }},
 		Y:     plot.Axis{Label: "wait (log scale)", Scale: plot.Log, Format: micros},
 	}
+	bars := plot.Bars{Title: "p99 wait (lower is better)", Format: micros, Tall: true}
+	var p99s []string
 	for _, s := range subjects {
 		var points []plot.Point
 		for i, wait := range r.of(key(k, "wait by quantile"), s) {
 			points = append(points, plot.Point{X: waitQuantiles[i], Y: wait})
 		}
 		waits.Series = append(waits.Series, s.line(points))
+		p99 := r.plottedP99(s)
+		bars.Bars = append(bars.Bars, plot.Bar{Name: s.label, Class: s.class, Value: p99, Low: p99, High: p99})
+		p99s = append(p99s, s.label+" "+micros(p99))
 	}
-	means := r.bars("Mean wait (lower is better)", key(k, "mean wait"), latency, subjects)
-	means.Tall = true
 	return plot.Sheet{
 		Title:    "Waiting for a contended lock on one server",
 		Subtitle: fmt.Sprintf("%v compete for one lock. Each holds it for %s, releases it, and asks again at once.", rivals, duration(plan.Hold)),
-		Description: fmt.Sprintf("Charts of waiting times when %v compete for one lock on one server. Mean wait: %s. p99 wait: %s.",
-			rivals, r.medians(key(k, "mean wait"), latency, subjects), r.medians(key(k, "p99 wait"), latency, subjects)),
-		Panels: []plot.Panel{waits, means}, Shares: []float64{0.57, 0.43},
-		Note: fmt.Sprintf("Bars are medians of %s of %s; whiskers span all rounds.", count(r.Plan.Rounds, "round"), duration(plan.For)),
+		Description: fmt.Sprintf("Charts of waiting times when %v compete for one lock on one server. p99 wait of all calls: %s.",
+			rivals, strings.Join(p99s, ", ")),
+		Panels: []plot.Panel{waits, bars}, Shares: []float64{0.57, 0.43},
+		Note: fmt.Sprintf("Both charts count all calls of %s of %s. p99 is the 99th percentile.", count(r.Plan.Rounds, "round"), duration(plan.For)),
 	}
+}
+
+// plottedP99 returns the point at p99 of a subject's curve in the plot. The curve pools the calls of all rounds, so this value can
+// be far from the median of the rounds' p99, which the tables show.
+func (r *report) plottedP99(s subject) float64 {
+	curve, at := r.of(key(rivalsKey(1, r.plottedRivals()), "wait by quantile"), s), slices.Index(waitQuantiles, 0.99)
+	if at >= len(curve) {
+		return 0 // the run lacks the curve, which err reports
+	}
+	return curve[at]
 }

@@ -17,14 +17,14 @@ var (
 
 // headline returns the figures for the README. It states only ratios, so that it is true whichever library is faster.
 func (r *report) headline() string {
-	worst, p99 := r.slowest(), key(rivalsKey(1, r.plottedRivals()), "p99 wait")
+	worst := r.slowest()
 	return paragraph("Against the fastest setup of redsync, redislock and rueidislock, %s on separate locks get %s the throughput on one server, "+
 		"%s if that server is %s away, and %s on %d servers. The worst uncontended result is %s, with %s. "+
 		"[The benchmarks](docs/benchmarks.md) ran on %s, and show every win and loss.",
 		count(manyCallers, "goroutine"), times(r.speed(onOneServer)), times(r.speed(onDistantServer)), duration(onDistantServer.Distance),
 		times(r.speed(onManyServers)), manyServers, times(r.speed(worst)), describeWorkload(worst), count(r.Machine.Cores, "core")) +
 		paragraph("Processes that compete for one lock take turns. The 99th percentile of their wait is %s, against %s with redsync:",
-			micros(r.of(p99, ourLock).median()), micros(r.of(p99, redsync).median())) +
+			micros(r.plottedP99(ourLock)), micros(r.plottedP99(redsync))) +
 		readmeImage("contention.svg", "Waits for a contended lock, by library")
 }
 

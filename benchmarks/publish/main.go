@@ -1,5 +1,5 @@
-// Command publish generates the published tables and plots, so that no figure is copied by hand: those of docs/benchmarks.md,
-// the headline of README.md, and the results of the chaos harness. Run it in the root of the repository:
+// Command publish generates the published tables and plots, so that no figure is copied by hand: those of docs/benchmarks.md
+// and docs/design/benchmarks.md, the headline of README.md, and the results of the chaos harness. Run it in the root of the repository:
 //
 //	go run ./benchmarks/publish benchmarks/results/results.json           # publishes a run of "make bench"
 //	go run ./benchmarks/publish -trials benchmarks/results/trials.jsonl   # publishes a run of "make failover"
@@ -38,7 +38,8 @@ const (
 	restartFile  = "benchmarks/publish/data/restart.json"
 	failoverFile = "benchmarks/publish/data/failover.json"
 
-	pageFile         = "docs/benchmarks.md"
+	summaryFile      = "docs/benchmarks.md"
+	tablesFile       = "docs/design/benchmarks.md"
 	readmeFile       = "README.md"
 	suiteReadmeFile  = "benchmarks/README.md"
 	chaosReadmeFile  = "chaos/README.md"
@@ -135,7 +136,8 @@ func (o *output) addBench(root string, results []string) error {
 		return err
 	}
 	r := newReport(f)
-	o.addRegions(pageFile, r.regions(restart))
+	o.addRegions(tablesFile, r.regions(restart)) // first, because the summary counts the results of these tables
+	o.addRegions(summaryFile, map[string]string{"summary": r.summary(), "capacity": r.capacity(), "setup": r.setup()})
 	o.addRegions(readmeFile, map[string]string{"headline": r.headline(), "failover": r.failover(failover)})
 	if err := r.err(); err != nil {
 		return err
@@ -150,7 +152,7 @@ func (o *output) addTrials(root, results string) error {
 	if err != nil {
 		return err
 	}
-	o.addRegions(pageFile, t.regions())
+	o.addRegions(tablesFile, t.regions())
 	o.addRegions(suiteReadmeFile, map[string]string{"trials-origin": t.origin()})
 	text, err := trialreport.Encode(t)
 	o.files[trialsFile] = string(text)

@@ -71,6 +71,23 @@ func TestGenerate_MatchesCommittedPagesAndPlots(t *testing.T) {
 	}
 }
 
+// A reader compares the README's sentence with the labels of the plot below it.
+func TestHeadline_QuotesWaitsThatContentionPlotLabels(t *testing.T) {
+	files, err := generate(root, runs{})
+	testkit.Must(t, err)
+	text := strings.Join(strings.Fields(files[readmeFile]), " ")
+	quoted := regexp.MustCompile(`99th percentile of their wait is (.+?), against (.+?) with redsync`).FindStringSubmatch(text)
+	if quoted == nil {
+		t.Fatal("the README quotes no waits")
+	}
+	svg := strings.Join(strings.Fields(files[plotsFolder+"/contention.svg"]), " ")
+	for _, label := range []string{"p99 wait (lower is better)", quoted[1], quoted[2]} {
+		if !strings.Contains(svg, ">"+label+"<") {
+			t.Errorf("the plot has no label %q", label)
+		}
+	}
+}
+
 // sampleRun returns stored results of the tiny plan, with the throughput rounds repeated to reach the minimum for publishing.
 func sampleRun(t *testing.T) *benchmarks.Results {
 	t.Helper()
@@ -192,8 +209,8 @@ func TestSummary_CountsOutcomesAndNamesLargestMargins(t *testing.T) {
 		{verdict{outcome: ties}, "Size", "size", "tie"},
 	}
 	for _, want := range []string{
-		"Of the 4 comparisons with the best competitor on this page, quorumlock wins 2 and loses 1.",
-		"| --- |\n| [Speed](#speed) | 2<br><sub>large win: b by 3.0×</sub> | 0 | 1<br><sub>loss: c by 1.5×</sub> |\n| [Size](#size) | 0 | 1 | 0 |\n\n",
+		"Of the 4 comparisons with the best competitor, quorumlock wins 2 and loses 1.",
+		"| --- |\n| [Speed](design/benchmarks.md#speed) | 2<br><sub>large win: b by 3.0×</sub> | 0 | 1<br><sub>loss: c by 1.5×</sub> |\n| [Size](design/benchmarks.md#size) | 0 | 1 | 0 |\n\n",
 	} {
 		if got := r.summary(); !strings.Contains(got, want) {
 			t.Errorf("want %q in\n%s", want, got)

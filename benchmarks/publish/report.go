@@ -24,14 +24,13 @@ func newReport(f *figures) *report {
 	return &report{figures: f, used: make(map[string]bool), missing: make(map[string]bool), plots: make(map[string]string)}
 }
 
-// regions returns the generated parts of docs/benchmarks.md by name.
+// regions returns the generated parts of docs/design/benchmarks.md by name.
 func (r *report) regions(recording timeline.Recording) map[string]string {
 	regions := make(map[string]string)
 	regions["network"] = r.network()
 	regions["throughput"] = r.throughput()
 	regions["usage"] = r.usage()
 	regions["groups"] = r.groups()
-	regions["capacity"] = r.capacity()
 	regions["faults"] = r.faults()
 	regions["contention"] = r.contention()
 	regions["restart"] = r.restart(recording)
@@ -41,8 +40,6 @@ func (r *report) regions(recording timeline.Recording) map[string]string {
 	regions["local"] = r.local()
 	regions["queue"] = r.queue()
 	regions["election"] = r.election()
-	regions["setup"] = r.setup()
-	regions["summary"] = r.summary()
 	return regions
 }
 
@@ -82,7 +79,7 @@ func (r *report) failures(workloads []string, subjects []subject) (text string) 
 // image stores a plot, and returns the Markdown that shows it.
 func (r *report) image(name string, sheet plot.Sheet) string {
 	r.plots[path.Join(plotsFolder, name)] = sheet.SVG()
-	return fmt.Sprintf("![%s](plots/%s)\n\n", sheet.Description, name)
+	return fmt.Sprintf("![%s](../plots/%s)\n\n", sheet.Description, name)
 }
 
 // of returns a subject's series for a key that lacks only the subject. The lock baseline is the faster of its two variants.

@@ -161,7 +161,7 @@ func (t trials) total() (sum trialreport.Record) {
 	return sum
 }
 
-// regions returns the generated parts of docs/benchmarks.md by name.
+// regions returns the generated parts of docs/design/benchmarks.md by name.
 func (t trials) regions() map[string]string {
 	return map[string]string{
 		"trials-setup": t.setup(), "trials-faults": t.faults(), "trials-soaks": t.soaks(), "trials-addresses": t.addresses(),

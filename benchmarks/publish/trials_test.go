@@ -34,7 +34,7 @@ func TestGenerate_WritesPausesInSecondsAlsoForDefaultMaxTTL(t *testing.T) {
 		})
 		files, err := generate(root, runs{trials: path})
 		testkit.Must(t, err)
-		if page := strings.ReplaceAll(files[pageFile], "\u00a0", " "); !strings.Contains(page, want) {
+		if page := strings.ReplaceAll(files[tablesFile], "\u00a0", " "); !strings.Contains(page, want) {
 			t.Errorf("the page lacks the row %q", want)
 		}
 	}

@@ -35,11 +35,11 @@ var composePorts = []struct{ variable, port string }{
 	{"SENTINEL3_PORT", "7203"},
 }
 
-// The test follows docs/replicas.md: it starts the Compose file, and runs the program before and after it kills the primary.
+// The test follows examples/sentinel/README.md: it starts the Compose file, and runs the program before and after it kills the primary.
 func TestReplicasGuide_ProgramSurvivesFailover(t *testing.T) {
 	needsEngine(t)
 	g := newComposeGuide(t)
-	steps := doctest.Steps(t, filepath.Join(projectRoot, "docs", "replicas.md"))
+	steps := doctest.Steps(t, filepath.Join(projectRoot, "examples", "sentinel", "README.md"))
 	if len(steps) != 4 {
 		t.Fatalf("the guide has %d shell blocks, want 4: start, lock, failover and removal", len(steps))
 	}

@@ -16,7 +16,7 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/topology"
 )
 
-// maintenanceScenarios are routine events. docs/benchmarks.md publishes what they cost.
+// maintenanceScenarios are routine events. docs/design/benchmarks.md publishes what they cost.
 var maintenanceScenarios = []scenario{
 	{"maintenance/replica-reconnects", true, manualTTL, noCost, replicaReconnects},
 	{"maintenance/replica-restarts", false, manualTTL, noCost, replicaRestarts(defaultSync)},

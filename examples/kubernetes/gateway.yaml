@@ -1,4 +1,4 @@
-# Two gateways in front of the servers of lock-servers.yaml. See docs/kubernetes.md.
+# Two gateways in front of the servers of lock-servers.yaml. See README.md.
 #
 # These manifests are validated against the Kubernetes API types, but have not run on a cluster.
 apiVersion: v1

@@ -1,4 +1,4 @@
-# Three independent Redis servers for locks. See docs/kubernetes.md.
+# Three independent Redis servers for locks. See README.md.
 #
 # These manifests are validated against the Kubernetes API types, but have not run on a cluster.
 apiVersion: v1

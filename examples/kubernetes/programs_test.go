@@ -30,7 +30,7 @@ import (
 const dnsCache = 30 * time.Second
 
 // The real redis-server and redlock accept the manifests' arguments and environment, with the secrets that the commands
-// of docs/kubernetes.md create. Only addresses and folders are replaced.
+// of README.md create. Only addresses and folders are replaced.
 func TestManifests_StartRealPrograms(t *testing.T) {
 	testkit.NeedProgram(t, "openssl")
 	m, folder := readManifests(t), t.TempDir()
@@ -106,7 +106,7 @@ func createSecrets(t *testing.T, folder, dataAddr string) {
 	root, err := filepath.Abs("../..")
 	testkit.Must(t, err)
 	const dataOnPage = "USER:PASSWORD@my-redis:6379"
-	blocks := doctest.Blocks(readFile(t, root, "docs/kubernetes.md"), "bash")
+	blocks := doctest.Blocks(readFile(t, root, "examples/kubernetes/README.md"), "bash")
 	if len(blocks) != 1 || !strings.Contains(blocks[0], dataOnPage) {
 		t.Fatalf("want one bash block, with the data server %s: %q", dataOnPage, blocks)
 	}

@@ -34,7 +34,7 @@ func credit(ctx context.Context, db *gorm.DB, tokens *fence.Column, token uint64
 	})
 }
 
-// testGORM checks the recipe of docs/fencing.md, and that its warning of Save is still true.
+// testGORM checks the recipe of docs/reference/fencing.md, and that its warning of Save is still true.
 func testGORM(t *testing.T, pool *sql.DB) {
 	db, err := gorm.Open(mysql.New(mysql.Config{Conn: pool}))
 	testkit.Must(t, err)
@@ -49,6 +49,6 @@ func testGORM(t *testing.T, pool *sql.DB) {
 	}
 	testkit.Must(t, db.Where("fence <= ?", realToken-1).Save(&Wallet{ID: 42, Balance: 1}).Error)
 	if got := query(t, pool, "SELECT balance FROM wallets"); got != 1 {
-		t.Errorf("the balance is %d, so Save has obeyed its condition: update docs/fencing.md", got)
+		t.Errorf("the balance is %d, so Save has obeyed its condition: update docs/reference/fencing.md", got)
 	}
 }

@@ -18,7 +18,7 @@ func withoutWaiting(ctx context.Context, locker *redlock.Locker, name string, wo
 	}, redlock.WithTTL(locker.MaxTTL()), redlock.WithMinHold(locker.MaxTTL()))
 }
 
-// docs/scheduled-jobs.md shows withoutWaiting. The function must return an error without waiting if another machine has
+// docs/reference/scheduled-jobs.md shows withoutWaiting. The function must return an error without waiting if another machine has
 // already run the tick, or if a majority of the nodes is down.
 func TestWithoutWaiting_SkipsHeldTicksAndOutages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

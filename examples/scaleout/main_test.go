@@ -42,7 +42,7 @@ func TestRun_RejectsEmptyList(t *testing.T) {
 	}
 }
 
-// doOnBothLists is what programs call while the list of shards changes. docs/topologies.md quotes it.
+// doOnBothLists is what programs call while the list of shards changes. docs/reference/capacity.md quotes it.
 func doOnBothLists(ctx context.Context, old, next []*redlock.Locker, name string, work func(context.Context, *redlock.Lease) error) error {
 	from, to := lockerFor(old, name), lockerFor(next, name)
 	if from == to {

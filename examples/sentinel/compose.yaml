@@ -1,4 +1,4 @@
-# A primary, two replicas and three Sentinels on 127.0.0.1, for docs/replicas.md: docker compose up -d
+# A primary, two replicas and three Sentinels on 127.0.0.1, as README.md shows: docker compose up -d
 #
 # For development only: in production, the servers and the Sentinels are spread over three machines.
 

@@ -21,7 +21,7 @@ func liveness(elector *leader.Elector) http.HandlerFunc {
 	}
 }
 
-// This is the probe of docs/leader.md.
+// This is the probe of docs/reference/leader.md.
 func TestLivenessProbe_RestartsOnlyStuckLeaderDuringDatabaseOutage(t *testing.T) {
 	withFleet(t, func(t *testing.T, f *fleet) {
 		var down atomic.Bool

@@ -221,7 +221,7 @@ func TestDashboardRulesAndGuides_UseExistingMetrics(t *testing.T) {
 	}
 	for _, file := range []string{
 		"../../examples/grafana/redlock.json", "../../examples/prometheus/redlock.rules.yml", "../../docs/production.md",
-		"../../docs/troubleshooting.md",
+		"../../docs/troubleshooting.md", "../../docs/reference/errors.md", "../../docs/reference/monitoring.md",
 	} {
 		text, err := os.ReadFile(file)
 		testkit.Must(t, err)

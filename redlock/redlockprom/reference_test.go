@@ -37,7 +37,7 @@ REDLOCK_UPDATE=1 go test -p 1 -run TestReference ./redlock/redlockprom ./redlock
 
 This page lists every Prometheus metric, and every [OpenTelemetry](#opentelemetry) instrument and span. The
 [production guide](../production.md) shows how to set them up and what to alert on. A *lock node* is one Redis server, or
-one primary with its replicas, that grants locks; see the [glossary](../concepts.md#glossary) for other terms.
+one primary with its replicas, that grants locks; see the [glossary](glossary.md) for other terms.
 
 Module 'github.com/quorumlock/quorumlock/redlock/redlockprom' exports the metrics of a Go application, and the gateway serves
 its own. Durations are in seconds. Where a label has a fixed set of values, they follow its name in parentheses.

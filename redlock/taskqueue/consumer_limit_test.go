@@ -113,7 +113,7 @@ func TestWithLimit_UsesOnePermitPerRunningTask(t *testing.T) {
 	})
 }
 
-// docs/queue-ordering.md shows a handler that waits for a rate limiter (bookBills). That handler must stay within its rate.
+// docs/reference/queue.md shows a handler that waits for a rate limiter (bookBills). That handler must stay within its rate.
 // No task may run twice or be added to the stream a second time.
 func TestProveRateLimitExample_StaysWithinRateWithoutRepublishingTasks(t *testing.T) {
 	t.Parallel()

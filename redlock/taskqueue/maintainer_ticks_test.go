@@ -230,7 +230,7 @@ func syncEveryMinute(ctx context.Context, data *redis.Client, synchronize func(c
 	return consumer.Run(ctx)
 }
 
-// This is the recipe of docs/queue.md for periodic tasks that must neither overlap nor pile up.
+// This is the recipe of docs/reference/queue.md for periodic tasks that must neither overlap nor pile up.
 func TestPeriodicRecipe_SkipsBacklogAndRunsOneAtATime(t *testing.T) {
 	t.Parallel()
 	c := newClient(t)

@@ -24,7 +24,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// docs/migrate.md quotes the next two functions.
+// docs/migrate.md tells readers to copy the next two functions.
 
 func doWithRedsync(ctx context.Context, locker *redlock.Locker, mutex *redsync.Mutex, work func(context.Context) error) error {
 	return locker.Do(ctx, mutex.Name(), func(ctx context.Context, _ *redlock.Lease) error {

@@ -20,7 +20,10 @@ import (
 	"github.com/quorumlock/quorumlock/redlock/gateway"
 )
 
-const librariesPage = "docs/existing-clients.md"
+const (
+	librariesGuide = "docs/existing-clients.md"
+	librariesPage  = "docs/reference/lock-libraries.md"
+)
 
 // redsyncSuite runs redsync's own tests of its mutex against a gateway.
 var redsyncSuite = suite{
@@ -33,7 +36,7 @@ var redsyncSuite = suite{
 
 // noOtherData explains the failure of tests that simulate another owner by overwriting a lock with SET, which the gateway
 // refuses.
-var noOtherData = documentedDifference{page: librariesPage, quotation: "Database 1 has only locks, so keep other data elsewhere"}
+var noOtherData = documentedDifference{page: librariesGuide, quotation: "Database 1 has only locks, so keep other data elsewhere"}
 
 // redislockSuite runs redislock's own tests against a gateway.
 var redislockSuite = suite{

@@ -86,4 +86,4 @@ var redisPy = suite{
 
 // expiryRequired explains the failure of tests that use a lock without a timeout, or PEXPIRE. The gateway refuses both.
 // testdata/conftest.py gives such locks a timeout, which these tests notice.
-var expiryRequired = documentedDifference{page: librariesPage, quotation: "A lock without an expiry"}
+var expiryRequired = documentedDifference{page: librariesGuide, quotation: "A lock without an expiry"}

@@ -1,6 +1,6 @@
 // Command timeline records when the clients of redsync and of this project's lock are in their critical sections, while
 // their Redis server restarts or fails over. "make timeline" runs it and draws the plots in README.md and
-// docs/benchmarks.md.
+// docs/design/benchmarks.md.
 //
 //	go run ./timeline ../publish/data/restart.json
 //	go run ./timeline -failover ../publish/data/failover.json

@@ -12,13 +12,13 @@ import (
 	"github.com/quorumlock/quorumlock/internal/doctest"
 )
 
-const auditPage = "docs/audit.md"
+const auditPage = "docs/design/audit.md"
 
 var (
 	// A rule's row has its number, the rule, the code, the tests and the mutants.
 	ruleRow  = regexp.MustCompile(`(?m)^\| (\d+) \| [^|]+ \| ([^|]+) \| ([^|]+) \| ([^|]+) \|$`)
 	dutyRow  = regexp.MustCompile("(?m)^\\| [^|]+ \\| (`[^|]+) \\| (`[^|]+) \\|$")
-	codeLink = regexp.MustCompile("\\[`([^`]+)`\\]\\(\\.\\./([^)]+)\\)")
+	codeLink = regexp.MustCompile("\\[`([^`]+)`\\]\\(\\.\\./\\.\\./([^)]+)\\)")
 	quoted   = regexp.MustCompile("`([^`]+)`")
 )
 

@@ -21,8 +21,8 @@ func pages(t *testing.T) map[string]string {
 	t.Helper()
 	text := make(map[string]string)
 	for _, pattern := range []string{
-		"*.md", "docs/*.md", "docs/reference/*.md", "chaos/*.md", "internal/README.md",
-		"examples/README.md", "internal/checks/upgrade/*.md", "benchmarks/README.md", "redlock/atomic/README.md",
+		"*.md", "docs/*.md", "docs/*/*.md", "chaos/*.md", "internal/README.md",
+		"examples/README.md", "examples/*/README.md", "internal/checks/upgrade/*.md", "benchmarks/README.md", "redlock/atomic/README.md",
 	} {
 		found, err := filepath.Glob(pattern)
 		if err != nil || len(found) == 0 {
@@ -64,9 +64,22 @@ func TestPages_AreListedInIndex(t *testing.T) {
 	all := pages(t)
 	for path := range all {
 		name, inManual := strings.CutPrefix(filepath.ToSlash(path), "docs/")
-		listedElsewhere := strings.HasPrefix(name, "reference/go-") // in reference/go.md
-		if inManual && !listedElsewhere && name != "README.md" && !strings.Contains(all[filepath.FromSlash(index)], "]("+name+")") {
+		listedElsewhere := strings.HasPrefix(name, "reference/go-")  // in reference/go.md
+		moved := strings.HasPrefix(all[path], "This page has moved") // released messages name it
+		if inManual && !listedElsewhere && !moved && name != "README.md" && !strings.Contains(all[filepath.FromSlash(index)], "]("+name+")") {
 			t.Errorf("%s does not link to %s", index, name)
+		}
+	}
+}
+
+// Released clients print these paths in their messages, and copies of the alert rules contain them.
+func TestPages_KeepPathsThatReleasesName(t *testing.T) {
+	t.Chdir(root)
+	for _, name := range []string{
+		"changing-topology", "histories", "reference/commands", "replicas", "replicated-groups", "topologies", "troubleshooting",
+	} {
+		if _, err := os.Stat("docs/" + name + ".md"); err != nil {
+			t.Errorf("keep the page, or a line that points to its successor: %v", err)
 		}
 	}
 }
@@ -179,22 +192,22 @@ func TestPages_RunTestsInPackagesThatHaveThem(t *testing.T) {
 	}
 }
 
-// The messages in the first column of the troubleshooting tables are string constants of the product. In a quoted message,
+// The messages in the first column of the tables of errors are string constants of the product. In a quoted message,
 // "..." stands for a value.
 func TestTroubleshooting_QuotesRealMessages(t *testing.T) {
 	t.Chdir(root)
 	texts, quoted := productTexts(t), 0
-	for _, row := range regexp.MustCompile("(?m)^\\| (`[^|]*) \\|").FindAllStringSubmatch(doctest.Read(t, "docs/troubleshooting.md"), -1) {
+	for _, row := range regexp.MustCompile("(?m)^\\| (`[^|]*) \\|").FindAllStringSubmatch(doctest.Read(t, "docs/reference/errors.md"), -1) {
 		for _, message := range regexp.MustCompile("`([^`]+)`").FindAllStringSubmatch(row[1], -1) {
 			quoted++
 			pattern := strings.ReplaceAll(regexp.QuoteMeta(message[1]), `\.\.\.`, `%[a-z]`)
 			if !regexp.MustCompile(pattern).MatchString(texts) {
-				t.Errorf("docs/troubleshooting.md quotes %q, which the product never prints", message[1])
+				t.Errorf("docs/reference/errors.md quotes %q, which the product never prints", message[1])
 			}
 		}
 	}
 	if quoted == 0 {
-		t.Error("found no messages in docs/troubleshooting.md")
+		t.Error("found no messages in docs/reference/errors.md")
 	}
 }
 

@@ -40,7 +40,7 @@ const minQuote = 12
 // The person on call searches the runbook for the words of a log line.
 func TestRunbook_HasEveryWarningOfLibrary(t *testing.T) {
 	t.Chdir(root)
-	page, err := os.ReadFile("docs/troubleshooting.md")
+	page, err := os.ReadFile("docs/reference/errors.md")
 	testkit.Must(t, err)
 	_, section, _ := strings.Cut(string(page), "\n## Log warnings\n")
 	section, _, _ = strings.Cut(section, "\n## ")
@@ -53,7 +53,7 @@ func TestRunbook_HasEveryWarningOfLibrary(t *testing.T) {
 	messages := loggedMessages(t)
 	for _, message := range messages {
 		if !slices.ContainsFunc(quotes, func(quote *regexp.Regexp) bool { return quote.MatchString(message) }) {
-			t.Errorf("the section Log warnings of docs/troubleshooting.md lacks %q", message)
+			t.Errorf("the section Log warnings of docs/reference/errors.md lacks %q", message)
 		}
 	}
 	if len(messages) < 50 {

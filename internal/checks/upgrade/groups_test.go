@@ -16,7 +16,7 @@ import (
 	"github.com/quorumlock/quorumlock/redlock"
 )
 
-// These tests follow the rolling steps of docs/replicas.md and docs/topologies.md.
+// These tests follow the rolling steps of docs/changing-topology.md.
 
 // retryFor calls f until it succeeds.
 func retryFor(t *testing.T, limit time.Duration, f func() error) {
@@ -272,14 +272,15 @@ func doWithBoth(ctx context.Context, old, next *redlock.Locker, name string, wor
 
 // During a migration to a Redis Cluster, a client acquires each lock on both the old deployment and the Cluster. It must
 // then exclude clients that use only the old deployment, and clients that use only the Cluster. The Cluster's ACL user has
-// the permissions that the last release documented, plus the additions in docs/cluster.md.
+// the permissions that the last release documented, plus the additions in docs/servers.md.
 func TestProveTopologyChange_LockingOldServerAndClusterExcludesClientsOfBoth(t *testing.T) {
 	t.Parallel()
 	quorumtest.NeedsRedis(t, 7, 0, "the test's Cluster")
 	c, err := topology.StartCluster(t.Context(), topology.Config{Shards: 2, Replicas: 1})
 	testkit.Must(t, err)
 	t.Cleanup(func() { testkit.Must(t, c.Close()) })
-	_, additions, _ := strings.Cut(string(read(t, root+"/docs/cluster.md")), "```\nACL SETUSER ")
+	_, additions, _ := strings.Cut(string(read(t, root+"/docs/servers.md")), "On a Cluster, add these rules")
+	_, additions, _ = strings.Cut(additions, "```\nACL SETUSER ")
 	additions, _, _ = strings.Cut(additions, "```")
 	command := []any{"ACL", "SETUSER"}
 	for word := range strings.FieldsSeq(additions) {

@@ -54,7 +54,7 @@ func failureKind(err error) string {
 	return "unavailable: "
 }
 
-const lookUpReply = "the server is running: look up its reply in docs/troubleshooting.md, and read its log"
+const lookUpReply = "the server is running: look up its reply in docs/reference/errors.md, and read its log"
 
 // isExplained reports whether a rule for groups has found why the node fails, so that takesPart need not report it again.
 func (s nodeFacts) isExplained() bool {

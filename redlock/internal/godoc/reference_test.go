@@ -48,7 +48,7 @@ wording may change.
 `
 
 const referenceTerms = "A *node* is one Redis server, or one primary with its replicas, that grants locks. A *lease* is one " +
-	"acquisition of a lock.\nOther terms are in the [glossary](../concepts.md#glossary), and other packages in the " +
+	"acquisition of a lock.\nOther terms are in the [glossary](glossary.md), and other packages in the " +
 	"[Go reference](go.md).\n\n"
 
 func TestReferenceGo(t *testing.T) {

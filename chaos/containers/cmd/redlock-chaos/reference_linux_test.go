@@ -29,7 +29,7 @@ const scenariosHead = `
 ## Scenarios
 
 A *node* is one Redis server, or one primary with its replica, or one Cluster slot. The built-in clients use five nodes, except
-in the scenarios with a failover or a slot migration, which use one. The [glossary](../concepts.md#glossary) defines the restart
+in the scenarios with a failover or a slot migration, which use one. The [glossary](glossary.md) defines the restart
 guard and the quarantine, and [the harness README](../../chaos/README.md#invariants) lists the invariants that are checked.
 
 The column *set* shows which value of '--scenario' includes the scenario. With '--client', 'all' does not include 'groups'.

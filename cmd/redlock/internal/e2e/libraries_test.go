@@ -18,7 +18,10 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 )
 
-const librariesPage = "docs/existing-clients.md"
+const (
+	librariesGuide = "docs/existing-clients.md"
+	librariesPage  = "docs/reference/lock-libraries.md"
+)
 
 // Each program exercises a lock library, first against a Redis server as the baseline, and then against a gateway.
 func TestLockLibraries_WorkOnGatewayAsOnRedis(t *testing.T) {
@@ -62,7 +65,7 @@ func TestLockLibraries_WorkOnGatewayAsOnRedis(t *testing.T) {
 func TestLibrariesPage_PythonProgramPrintsShownOutput(t *testing.T) {
 	t.Parallel()
 	quorumtest.RedisServer(t) // skips the test if redis-server is not installed
-	programs, texts := codeBlocks(t, librariesPage, "python"), codeBlocks(t, librariesPage, "text")
+	programs, texts := codeBlocks(t, librariesGuide, "python"), codeBlocks(t, librariesGuide, "text")
 	commands, output := texts[0], texts[1]
 	flags := regexp.MustCompile(`^redlock serve (.*)\npython3 job.py\n$`).FindStringSubmatch(commands)
 	if len(programs) != 1 || flags == nil {
@@ -75,7 +78,7 @@ func TestLibrariesPage_PythonProgramPrintsShownOutput(t *testing.T) {
 	}
 }
 
-// For each long expiry, docs/existing-clients.md gives the same --max-ttl that the gateway's error suggests.
+// For each long expiry, the reference gives the same --max-ttl that the gateway's error suggests.
 func TestLibrariesPage_MaxTTLTableMatchesGatewayAdvice(t *testing.T) {
 	t.Parallel()
 	c := startGateway(t, nil, "--memory", "--max-ttl=30s").client(t, redis.Options{DB: 1})

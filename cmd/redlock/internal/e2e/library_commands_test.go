@@ -26,7 +26,7 @@ import (
 type sender struct {
 	*testing.T
 	conn *redis.Conn
-	// name and ttl are derived from the library's settings in docs/existing-clients.md. value identifies this client as the
+	// name and ttl are derived from the library's settings in docs/reference/lock-libraries.md. value identifies this client as the
 	// holder.
 	name, value string
 	ttl         time.Duration

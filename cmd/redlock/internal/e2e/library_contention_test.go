@@ -29,7 +29,7 @@ const libraryClients = "testdata/libraries/clients/"
 // A lockClient performs the step "acquire", "extend" or "release" on one lock. It returns "true" if the step succeeded.
 type lockClient func(step string) string
 
-// A library describes how to test one of the lock libraries that docs/existing-clients.md lists as supported.
+// A library describes how to test one of the lock libraries that docs/reference/lock-libraries.md lists as supported.
 type library struct {
 	// variable names an environment variable that lists the paths of installed copies of the library. Each copy is tested.
 	variable string
@@ -61,7 +61,7 @@ var libraries = map[string]library{
 	"rslock":                  {variable: "RSLOCK", send: sendRslock},
 }
 
-// A libraryRow holds what the table in docs/existing-clients.md says about a library.
+// A libraryRow holds what the table in docs/reference/lock-libraries.md says about a library.
 type libraryRow struct {
 	// settings are the code spans in the Settings column.
 	settings []string
@@ -70,7 +70,7 @@ type libraryRow struct {
 	inCI   bool
 }
 
-// libraryRows parses the table of supported libraries in docs/existing-clients.md. It returns the rows by library name, and
+// libraryRows parses the table of supported libraries in docs/reference/lock-libraries.md. It returns the rows by library name, and
 // the flags with which, according to that page, the gateway must run.
 func libraryRows(t *testing.T) (rows map[string]libraryRow, flags []string) {
 	t.Helper()
@@ -90,7 +90,7 @@ func libraryRows(t *testing.T) (rows map[string]libraryRow, flags []string) {
 	return rows, strings.Fields(found[1])
 }
 
-// The table in docs/existing-clients.md lists exactly the libraries that are tested, and each test program contains the
+// The table in docs/reference/lock-libraries.md lists exactly the libraries that are tested, and each test program contains the
 // documented settings verbatim.
 func TestLibraryTable_MatchesTestedLibraries(t *testing.T) {
 	rows, _ := libraryRows(t)

@@ -74,7 +74,7 @@ func newMigration(t *testing.T, database, users string) (m migration, oldURL str
 		"--max-ttl 30s", "--max-ttl 3s", // reconfigure waits for one MaxTTL
 		"\\\n", "",
 	)}
-	_, section, _ := strings.Cut(string(must(os.ReadFile(filepath.Join(root, librariesPage)))), "\n## Migrate")
+	_, section, _ := strings.Cut(string(must(os.ReadFile(filepath.Join(root, librariesGuide)))), "\n## Migrate")
 	for _, block := range regexp.MustCompile("(?s)```\\w+\n(.*?)```").FindAllStringSubmatch(section, -1) {
 		m.commands = append(m.commands, m.here.Replace(block[1]))
 	}

@@ -5,8 +5,8 @@ package e2e
 import (
 	"crypto/tls"
 	"crypto/x509"
-	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -25,22 +25,18 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/redisnode"
 )
 
-// These pages have tests of their own: TestGatewayPage_CommandsWork, and a test of the Compose file in chaos/containers.
-const (
-	gatewayPage  = "docs/gateway.md"
-	replicasPage = "docs/replicas.md"
-)
+const gatewayPage = "docs/gateway.md"
 
-// pages returns the README and the guides, as paths from the root.
+// pages returns the README and the pages of the manual, as paths from the root.
 func pages(t *testing.T) []string {
 	t.Helper()
-	found, err := filepath.Glob(filepath.Join(root, "docs", "*.md"))
-	if err != nil || len(found) == 0 {
-		t.Fatalf("no pages: %v", err)
-	}
 	list := []string{"README.md", "CONTRIBUTING.md", "chaos/fault-testing.md", "chaos/histories.md", "redlock/atomic/README.md"}
-	for _, path := range found {
-		list = append(list, "docs/"+filepath.Base(path))
+	for _, pattern := range []string{"docs/*.md", "docs/*/*.md"} {
+		found, err := fs.Glob(os.DirFS(root), pattern)
+		if err != nil || len(found) == 0 {
+			t.Fatalf("no page matches %s: %v", pattern, err)
+		}
+		list = append(list, found...)
 	}
 	return list
 }
@@ -57,7 +53,7 @@ func TestCommandsInDocs(t *testing.T) {
 	t.Parallel()
 	for _, page := range pages(t) {
 		list := doctest.Steps(t, filepath.Join(root, page))
-		if len(list) == 0 || page == gatewayPage || page == replicasPage {
+		if len(list) == 0 || page == gatewayPage || topologyGuides[page] != nil { // these pages have tests of their own
 			continue
 		}
 		t.Run(strings.ReplaceAll(strings.TrimPrefix(page, "docs/"), "/", "-"), func(t *testing.T) {
@@ -74,13 +70,14 @@ func TestCommandsInDocs(t *testing.T) {
 	}
 }
 
-// The URLs in these guides are in tables and text blocks, which no test runs.
+// The URLs in these guides are outside shell blocks, so no test runs them.
 func TestPages_ShowValidURLs(t *testing.T) {
 	url := regexp.MustCompile("rediss?(\\+\\w+)?://[^\\s`\"',$]+")
-	for _, page := range []string{replicasPage, "docs/cluster.md", "docs/migrate.md"} {
+	shell := regexp.MustCompile("(?s)```sh\n.*?```")
+	for _, page := range []string{"docs/replicas.md", "docs/topologies.md", "docs/migrate.md"} {
 		text, err := os.ReadFile(filepath.Join(root, page))
 		testkit.Must(t, err)
-		urls := url.FindAllString(string(text), -1)
+		urls := url.FindAllString(shell.ReplaceAllString(string(text), ""), -1)
 		if len(urls) == 0 {
 			t.Errorf("%s has no URL", page)
 		}
@@ -102,11 +99,12 @@ type reader struct {
 // inUse says how many of the six servers are already initialized when a page begins. It lists the pages that bootstrap
 // servers themselves; for the other pages, all six are initialized.
 var inUse = map[string]int{
-	"docs/getting-started.md": 0,
-	"docs/migrate.md":         4,
-	"docs/restarts.md":        0,
-	gatewayPage:               0,
-	librariesPage:             4,
+	"docs/getting-started.md":      0,
+	"docs/migrate.md":              4,
+	"docs/changing-topology.md":    3,
+	"docs/reference/quarantine.md": 0,
+	gatewayPage:                    0,
+	librariesGuide:                 4,
 }
 
 func newReader(t *testing.T, page string) reader {
@@ -117,21 +115,23 @@ func newReader(t *testing.T, page string) reader {
 		used = all
 	}
 	servers := append(quorumtest.LockNodes(t, used), quorumtest.Fleet(t, all-used)...)
-	tools, err1 := filepath.Abs(filepath.Join("testdata", "pages"))
-	project, err2 := filepath.Abs(root)
-	testkit.Must(t, errors.Join(err1, err2))
-	pairs := []string{"/path/to/quorumlock", project}
+	pairs := []string{"/path/to/quorumlock", must(filepath.Abs(root))}
 	for i, s := range servers {
 		pairs = append(pairs, fmt.Sprintf("10.0.0.%d:6379", i+1), s.Addr(), fmt.Sprintf("127.0.0.1:%d", 7001+i), s.Addr())
 	}
 	return reader{
 		here: strings.NewReplacer(pairs...),
-		environ: append(os.Environ(),
-			"REDLOCK_BINARY="+commandPath(), "PATH="+tools+string(filepath.ListSeparator)+os.Getenv("PATH"),
+		environ: append(wrappedEnviron(),
 			"REDLOCK_NODES="+servers[0].Addr()+","+servers[1].Addr()+","+servers[2].Addr(),
 			"REDIS_ADDR="+quorumtest.RedisServer(t).Addr(),
 		),
 	}
+}
+
+// wrappedEnviron returns an environment in which commands use the wrappers in testdata/pages.
+func wrappedEnviron() []string {
+	wrappers := must(filepath.Abs(filepath.Join("testdata", "pages")))
+	return append(os.Environ(), "REDLOCK_BINARY="+commandPath(), "PATH="+wrappers+string(filepath.ListSeparator)+os.Getenv("PATH"))
 }
 
 // gitServer is the repository on a git server, as the pages write it.

@@ -168,7 +168,7 @@ func TestProveCache_MatchesSpecificationOnRealServer(t *testing.T) {
 }
 
 func TestGuide_ShowsTheSpecification(t *testing.T) {
-	guide, err := os.ReadFile("../../../../docs/cache.md")
+	guide, err := os.ReadFile("../../../../docs/reference/cache.md")
 	testkit.Must(t, err)
 	of := func(name string, s state) cell {
 		return rows[slices.IndexFunc(rows, func(r row) bool { return r.name == name })].expected(variants[0], s)
@@ -195,7 +195,7 @@ func TestGuide_ShowsTheSpecification(t *testing.T) {
 	}
 	for _, table := range []string{words.Replace(reads.String()), words.Replace(writes.String())} {
 		if !strings.Contains(string(guide), " |\n"+table+"\n") {
-			t.Errorf("docs/cache.md lacks a table with these rows:\n%s", table)
+			t.Errorf("docs/reference/cache.md lacks a table with these rows:\n%s", table)
 		}
 	}
 }

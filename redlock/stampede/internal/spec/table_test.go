@@ -3,7 +3,7 @@
 //
 // This file is the specification. Each row is run in each state, and each such run is a cell with a subtest of its own, such
 // as TestCache_MatchesSpecification/default/the_data_server_is_frozen/Refresh. A cell states the result, the number of loads,
-// the longest wait and the warnings. The tables of failures in docs/cache.md are checked against it.
+// the longest wait and the warnings. The tables of failures in docs/reference/cache.md are checked against it.
 //
 // In every cell a load takes 100 ms, callers have a deadline of 2 s, and the client has the options of the guide, with
 // timeouts of 300 ms. Two instances make each call that can load, 10 ms apart. The source has the value "new".
