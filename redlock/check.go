@@ -28,7 +28,7 @@ func WithCheckTime(d time.Duration) CheckOption {
 // name.
 func WithCheckName(name string) CheckOption {
 	name = strings.Clone(name)
-	return checkOption(func(c *doctor.Check) { c.Name = name })
+	return checkOption(func(c *doctor.Check) { c.Name, c.IsNamed = name, true })
 }
 
 // Check finds out whether the nodes meet the requirements of the lock: they are reachable, distinct and writable,
@@ -45,7 +45,7 @@ func WithCheckName(name string) CheckOption {
 func (l *Locker) Check(ctx context.Context, opts ...CheckOption) (CheckReport, error) {
 	c := doctor.Check{
 		Name: "check:" + strings.ToLower(rand.Text()), WatchTime: time.Second,
-		Clock: l.clock, Drift: l.cfg.drift, TTL: l.cfg.lease.ttl, MaxTTL: l.cfg.maxTTL, Timeout: nodeTimeout(l.cfg.lease.ttl),
+		Clock: l.clock, Drift: l.cfg.drift, TTL: l.cfg.lease.ttl, MaxTTL: l.cfg.maxTTL, Timeout: l.cfg.nodeTimeout(l.cfg.lease.ttl),
 		Unguarded: l.cfg.guard.policy == GuardOff || l.cfg.guard.policy == GuardTrustPersistence,
 	}
 	for _, opt := range opts {

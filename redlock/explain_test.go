@@ -59,13 +59,13 @@ func TestProveAcquire_LogsWhyItWaitsForNodes(t *testing.T) {
 		"all nodes are new": {
 			fleet: unopened, lines: 1,
 			want: []string{
-				"in quarantine for another 30s, because a new, restarted or flushed server may have lost locks; wait, or run `redlock bootstrap`",
+				"in quarantine for another 30s, because a new, restarted or flushed server may have lost locks, as may one that has crashed or evicts keys; " +
+					"wait, or run `redlock bootstrap`",
 				`nodes="mem-1, mem-2, mem-3"`,
 			},
 		},
 		"one node has restarted": {
-			fleet: healthy(3), lines: 1, want: []string{"may have lost locks; wait, because the quarantine ends by itself", "nodes=mem-2\n"},
-
+			fleet: healthy(3), lines: 1, want: []string{"; the other nodes are a quorum, so locking continues: wait", "nodes=mem-2\n"},
 			spoil: func(f *fleet) {
 				f.nodes[1].Kill(false)
 				f.nodes[1].Restart()

@@ -18,6 +18,8 @@ type loss struct {
 	fault experiment.Fault
 	load  experiment.Load
 	now   func() time.Duration // the clock of the run
+	// programs is true if the clients are external programs, which may use other names and TTLs than the load's.
+	programs bool
 	// interrupted is closed if the run is canceled. The steps of a fault go on then, but they stop waiting for clients.
 	interrupted <-chan struct{}
 
@@ -26,13 +28,23 @@ type loss struct {
 	waits int    // the WAIT commands of clients during the loss
 }
 
-// run is called when replication has stopped. It returns when it is time for the promotion.
-func (l *loss) run(ctx context.Context, primary topology.Admin) (err error) {
+// begin marks the start of the loss, and returns how many WAIT commands the primary has received so far.
+func (l *loss) begin(ctx context.Context, primary topology.Admin) (waits int, err error) {
 	l.began = l.now()
 	if l.probe, err = writeProbe(ctx, primary); err != nil {
-		return err
+		return 0, err
 	}
-	before, err := waitCalls(ctx, primary)
+	if l.programs { // the replica keeps these keys
+		if err := l.node.recordLastingKeys(ctx, primary.Client, l.load); err != nil {
+			return 0, err
+		}
+	}
+	return waitCalls(ctx, primary)
+}
+
+// run is called when replication has stopped. It returns when it is time for the promotion.
+func (l *loss) run(ctx context.Context, primary topology.Admin) error {
+	before, err := l.begin(ctx, primary)
 	if err != nil {
 		return err
 	}
@@ -42,7 +54,7 @@ func (l *loss) run(ctx context.Context, primary topology.Admin) (err error) {
 	// The replica misses the releases too. Until its keys have expired, it would refuse the locks that it has lost.
 	since, stale := l.now(), l.began+l.load.TTL
 	granted := l.node.recorder.Next(func(e experiment.Event) bool {
-		return e.Kind == experiment.Acquired && e.At >= stale && slices.Contains(l.load.Locks, e.Name)
+		return e.Kind == experiment.Acquired && e.At >= stale && (l.programs || slices.Contains(l.load.Locks, e.Name))
 	})
 	for over := false; !over; {
 		select {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"github.com/quorumlock/quorumlock/redlock/stampede/internal/format"
 	"github.com/quorumlock/quorumlock/redlock/stampede/internal/memory"
 )
 
@@ -18,8 +19,8 @@ type localTier[V any] struct {
 
 // A localValue is a value or an absence in memory.
 type localValue[V any] struct {
-	frame frame  // without its payload
-	mark  string // see foundValue
+	frame format.Frame // without its payload
+	mark  string       // see foundValue
 	// entry returns the decoded value. A value that this Cache has written is decoded at its first hit. So a miss does not pay
 	// for that, no hit shares memory with the caller of Put or with a loader, and a hit is the same as one from the data server.
 	entry func(caller) (Entry[V], error)
@@ -29,13 +30,15 @@ func newLocalTier[V any](c *Cache[V]) *localTier[V] {
 	if c.cfg.local == nil {
 		return nil
 	}
-	c.subscriber.refused = func(err error) { c.reportLater("", "subscribe", err) }
-	return &localTier[V]{cache: c, copies: memory.New[localValue[V]](memory.Config{
+	c.subscriber.Refused = func(err error) { c.reportLater("", "subscribe", err) }
+	copies := memory.New[localValue[V]](memory.Config{
 		Capacity: c.cfg.local.entries, MaxAge: c.cfg.local.maxAge, Clock: c.cfg.clock,
 		Subscribe: func(key string, w memory.Watcher) func() {
-			return c.subscriber.watch(namesOf(c.cfg.prefix, key).channel, w)
+			return c.subscriber.Watch(namesOf(c.cfg.prefix, key).channel, w)
 		},
-	})}
+	})
+	c.subscriber.CaughtUp = copies.CaughtUp
+	return &localTier[V]{cache: c, copies: copies}
 }
 
 // usedBy returns l, or nil if a call that begins now must not get a copy because its context is nil or done.
@@ -47,8 +50,11 @@ func (l *localTier[V]) usedBy(ctx context.Context) *localTier[V] {
 }
 
 // find returns a copy that may be served without asking the data server, or the zero foundValue.
-func (l *localTier[V]) find(by caller, key string, s *settings) foundValue[V] {
-	if l == nil {
+//
+// A call from a loader gets none. A copy may be slightly old, and what the loader makes of it would be stored as current, for all
+// processes and a whole TTL.
+func (l *localTier[V]) find(ctx context.Context, by caller, key string, s *settings) foundValue[V] {
+	if l == nil || scopeOf(ctx) != nil {
 		return foundValue[V]{}
 	}
 	if f, trust := l.get(by, key, s); trust == memory.Current && f.freshness != overdue {
@@ -67,7 +73,7 @@ func (l *localTier[V]) get(by caller, key string, s *settings) (foundValue[V], m
 	if err != nil { // the read that follows reports the error
 		return foundValue[V]{}, memory.None
 	}
-	f := foundValue[V]{absent: v.frame.absent, entry: entry, frame: v.frame, mark: v.mark, local: true}
+	f := foundValue[V]{absent: v.frame.Absent, entry: entry, frame: v.frame, mark: v.mark, local: true}
 	f.classify(s, ttl)
 	return f, trust
 }
@@ -82,19 +88,23 @@ func (l *localTier[V]) beginRead(key string) (ticket memory.Ticket[localValue[V]
 
 // endRead keeps what the data server has for a key, and returns what the call should use: f or, if the read has failed, a copy.
 func (l *localTier[V]) endRead(ctx context.Context, t task[V], ticket memory.Ticket[localValue[V]], f foundValue[V]) foundValue[V] {
-	switch {
-	case l == nil:
-	case f.err != nil:
+	if l == nil {
+		return f
+	}
+	if f.err != nil {
 		return l.duringOutage(ctx, t, f)
-	case f.freshness == missing, f.replaced:
-		l.copies.EndRead(ticket, nil)
-	default:
+	}
+	var value *memory.Copy[localValue[V]]
+	if f.freshness != missing && !f.replaced {
 		header, entry := f.frame, f.entry
-		header.payload, entry.Source = nil, Hit
-		l.copies.EndRead(ticket, &memory.Copy[localValue[V]]{
+		header.Payload, entry.Source = nil, Hit
+		value = &memory.Copy[localValue[V]]{
 			Value: localValue[V]{header, f.mark, func(caller) (Entry[V], error) { return entry, nil }},
-			TTL:   header.hard - entry.Age, Grace: t.settings.staleIfError,
-		})
+			Write: header.Mark, TTL: header.Hard - entry.Age, Grace: t.settings.staleIfError,
+		}
+	}
+	if since := l.cache.sequence.Next(); l.copies.EndRead(ticket, value) {
+		l.cache.subscriber.Expect(t.names.channel, since)
 	}
 	return f
 }
@@ -122,27 +132,28 @@ func (l *localTier[V]) beginWrite(key string, mark uint64) (ticket memory.Ticket
 	return ticket
 }
 
-// endWrite replaces the copy of a key with the value of a write, whose encoded frame is blob.
-func (l *localTier[V]) endWrite(key string, ticket memory.Ticket[localValue[V]], s settings, blob []byte) {
-	f, err := decodeFrame(blob)
+// endWrite replaces the copy of a key with the value of a write, whose encoded frame is blob. mark is the mark that the data
+// server now has, or 0 if the value was not sent there.
+func (l *localTier[V]) endWrite(key string, ticket memory.Ticket[localValue[V]], mark uint64, s settings, blob []byte) {
+	f, err := format.DecodeFrame(blob)
 	if l == nil || err != nil || s.expired() {
 		l.forget(key)
 		return
 	}
 	header := f
-	header.payload = nil
+	header.Payload = nil
 	l.copies.EndWrite(key, ticket, &memory.Copy[localValue[V]]{
-		Value: localValue[V]{header, markOf(blob), l.decodeLazily(f)},
-		TTL:   f.hard, Grace: s.staleIfError,
+		Value: localValue[V]{header, format.MarkOf(blob), l.decodeLazily(f)},
+		Write: mark, TTL: f.Hard, Grace: s.staleIfError,
 	})
 }
 
 // decodeLazily returns a function that decodes f at its first call, and remembers the result. Unlike with sync.OnceValues, concurrent
 // calls do not wait for each other, so a codec that blocks or exits its goroutine affects only one of them.
-func (l *localTier[V]) decodeLazily(f frame) func(caller) (Entry[V], error) {
+func (l *localTier[V]) decodeLazily(f format.Frame) func(caller) (Entry[V], error) {
 	type state struct {
 		// encoded is nil once decoded is set.
-		encoded *frame
+		encoded *format.Frame
 		decoded result[Entry[V]]
 	}
 	var current atomic.Pointer[state]
@@ -150,7 +161,7 @@ func (l *localTier[V]) decodeLazily(f frame) func(caller) (Entry[V], error) {
 	return func(by caller) (Entry[V], error) {
 		if s := current.Load(); s.encoded != nil {
 			own := *s.encoded
-			own.payload = slices.Clone(own.payload) // the codec may modify the bytes
+			own.Payload = slices.Clone(own.Payload) // the codec may modify the bytes
 			entry, err := l.cache.decodeEntry(by, own, Hit)
 			current.CompareAndSwap(s, &state{decoded: result[Entry[V]]{entry, err}})
 		}
@@ -171,8 +182,8 @@ func (l *localTier[V]) endLoad(t task[V], ticket memory.Ticket[localValue[V]], l
 			return
 		}
 	}
-	w.frame.mark = randomMark // the load has no token
-	l.endWrite(t.key, ticket, w.settings, w.encode(l.cache.random()))
+	w.frame.Mark = format.RandomMark // the load has no token
+	l.endWrite(t.key, ticket, 0, w.settings, w.encode(l.cache.random()))
 }
 
 // forget deletes the copy of a key, and keeps running reads and writes from leaving another.
@@ -185,17 +196,5 @@ func (l *localTier[V]) forget(key string) {
 func (l *localTier[V]) close() {
 	if l != nil {
 		l.copies.Close()
-	}
-}
-
-// notify tells a watcher about a message, unless the message says that the stored value is still the same.
-func notify(w memory.Watcher, m message) {
-	switch m.kind {
-	case msgBegan, msgFailed:
-	case msgValue:
-		f, _ := decodeFrame(m.body) // after an error the mark is 0, which stands for any write
-		w.Changed(f.mark)
-	default:
-		w.Changed(0)
 	}
 }

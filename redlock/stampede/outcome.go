@@ -1,18 +1,9 @@
 package stampede
 
 import (
-	"sync/atomic"
-
 	"github.com/quorumlock/quorumlock/clock"
+	"github.com/quorumlock/quorumlock/redlock/stampede/internal/transport"
 )
-
-// A seq is a moment in the life of a Cache. It orders calls, loads and changes without a clock. 0 means none.
-type seq uint64
-
-// A sequence hands out increasing moments.
-type sequence struct{ last atomic.Uint64 }
-
-func (s *sequence) next() seq { return seq(s.last.Add(1)) }
 
 // An outcome is the result of a call. The callers of a flight share it. The zero outcome means that there is no result yet.
 type outcome[V any] struct {
@@ -22,9 +13,9 @@ type outcome[V any] struct {
 	absent bool
 	// retry is true if there is no result and the call must start again.
 	retry bool
-	// asOf is the last moment at which the result is known to have been current, or 0 if it still is. A call that began
-	// later must not use the result, because the key may have been invalidated in between.
-	asOf seq
+	// asOf is a moment at or after which the result is known to have been current, or 0 if any call may use it. A call that
+	// began later must not use the result, because the key may have been invalidated in between.
+	asOf transport.Seq
 	// usableUntil, unless it is 0, is when a result from another process may have become too old; see usableUntil.
 	usableUntil clock.Instant
 	// fenced is true if the data server refused the result, because the load had lost its claim.
@@ -38,7 +29,7 @@ type outcome[V any] struct {
 func (o outcome[V]) known() bool { return o.err != nil || o.retry || o.entry.Source != 0 }
 
 // limit withholds the outcome from calls that began after a moment, unless the moment is 0.
-func (o *outcome[V]) limit(asOf seq) {
+func (o *outcome[V]) limit(asOf transport.Seq) {
 	if asOf != 0 && (o.asOf == 0 || asOf < o.asOf) {
 		o.asOf = asOf
 	}

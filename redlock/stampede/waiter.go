@@ -7,22 +7,24 @@ import (
 
 	"github.com/quorumlock/quorumlock/clock"
 	"github.com/quorumlock/quorumlock/redlock/internal/layer"
+	"github.com/quorumlock/quorumlock/redlock/stampede/internal/format"
+	"github.com/quorumlock/quorumlock/redlock/stampede/internal/transport"
 )
 
 // A waiter waits, on behalf of all callers in this process, for another process to load the value of one key.
 type waiter[V any] struct {
 	cache *Cache[V]
 	task  task[V]
-	// seen identifies the stored value that is too old to use (see markOf), or "" if no value was stored.
+	// seen identifies the stored value that is too old to use (see format.MarkOf), or "" if no value was stored.
 	seen     string
-	listener *listener
+	listener *transport.Listener
 	// emptyPolls counts consecutive reads that found neither a usable value nor a claim by a loader.
 	emptyPolls int
 	// caughtUp is the earliest time at which an unread message can have been published: that of the latest poll, unless the
 	// process has stalled.
 	caughtUp clock.Instant
-	// announced is true once the waiter has received a message.
-	announced bool
+	// lastPoll is when the latest poll was sent, or 0.
+	lastPoll transport.Seq
 	// unusable is true once another process has loaded a value that this process cannot decode or cannot be sent.
 	unusable bool
 }
@@ -47,11 +49,11 @@ func (w *waiter[V]) await(ctx context.Context) outcome[V] {
 		layer.CallHook(t.by.Wait, WaitEvent{Key: t.key})
 		t.batch.decided(t.key)
 		w.caughtUp = c.cfg.clock.Now()
-		w.listener = c.subscriber.listen(t.names.channel)
-		w.listener.awaitConfirmed(ctx, t.settings.fallback)
+		w.listener = c.subscriber.Listen(t.names.channel)
+		w.listener.AwaitConfirmed(ctx, t.settings.fallback)
 	}
 	for slept := false; ; slept = true {
-		out, claimTTL := w.poll(ctx, slept)
+		out, claimTTL := w.poll(ctx)
 		if out.known() || w.loadsAlone() || slept && claimTTL == 0 {
 			return out
 		}
@@ -62,25 +64,26 @@ func (w *waiter[V]) await(ctx context.Context) outcome[V] {
 }
 
 // poll reads the key. It returns an outcome if there is one, and otherwise the remaining TTL of the other loader's claim.
-func (w *waiter[V]) poll(ctx context.Context, slept bool) (out outcome[V], claimTTL time.Duration) {
+func (w *waiter[V]) poll(ctx context.Context) (out outcome[V], claimTTL time.Duration) {
 	c, t := w.cache, w.task
-	sent := c.cfg.clock.Now()
+	sent, previous := c.cfg.clock.Now(), w.lastPoll
+	w.lastPoll = c.sequence.Next()
 	if sent.Sub(w.caughtUp) <= w.maxPollGap() { // after a stall, old messages may still be in the socket
 		w.caughtUp = sent
 	}
-	r, err := record{}, c.skipsData(t)
+	r, err := transport.Record{}, c.skipsData(t)
 	if err == nil {
-		r, err = c.data.readChanged(ctx, t.names, w.seen)
+		r, claimTTL, err = c.data.readChanged(ctx, t.names, w.seen)
 	}
 	if err != nil && ctx.Err() == nil {
 		return c.dataFailed(t, "read", err), 0
 	}
 	f := c.classify(t, r, err)
 	w.unusable = w.unusable || f.undecodable
-	if out = t.outcomeOf(f, sent); out.known() && slept && !w.announced {
-		w.listener.foundByPolling()
+	if out = t.outcomeOf(f, sent, w.lastPoll); out.known() && previous != 0 {
+		c.subscriber.Expect(t.names.channel, previous)
 	}
-	return out, r.claimTTL
+	return out, claimTTL
 }
 
 // maxPollGap returns the longest time between two polls of a process that has not stalled.
@@ -111,38 +114,40 @@ func (w *waiter[V]) sleep(ctx context.Context, d time.Duration) outcome[V] {
 		return outcome[V]{}
 	case <-ctx.Done():
 		return outcome[V]{err: context.Cause(ctx)}
-	case m := <-w.listener.messages:
-		w.announced = true
-		return w.handleMessage(ctx, m)
+	case d := <-w.listener.Messages:
+		return w.handleMessage(ctx, d)
 	}
 }
 
 // handleMessage returns the result that a message carries, or the zero outcome if the waiter has to read the key again.
-func (w *waiter[V]) handleMessage(ctx context.Context, m message) outcome[V] {
-	t := w.task
+//
+// Invariant: no call gets a result that was published before the call began, because the key may have been changed in between.
+func (w *waiter[V]) handleMessage(ctx context.Context, d transport.Delivery) outcome[V] {
+	t, m := w.task, d.Message
 	switch {
-	case m.kind == msgFenced:
-		if m.began == 0 || t.flight == nil || t.settings.onFenced == Reread || t.force && !w.cache.isGone(ctx, t, anyMark) {
+	case m.Kind == format.MsgFenced:
+		if d.Began == 0 || t.flight == nil || t.settings.onFenced == Reread || t.force && !w.cache.isGone(ctx, t, anyMark) {
 			break
 		}
-		out := w.decode(m)
-		out.asOf, out.fenced = m.began, out.known()
+		out := w.decode(m, d.Began)
+		out.fenced = out.known()
 		return out
-	case t.force:
-	case m.kind == msgFailed:
-		return outcome[V]{err: &LoadError{Key: t.key, Err: errors.New(parseFailure(string(m.body)).reason), Remote: true}}
-	case m.kind == msgValue:
-		return w.decode(m)
-	case m.kind == msgUnusable:
+	case t.force, d.After < w.listener.Since:
+	case m.Kind == format.MsgFailed:
+		reason := errors.New(format.ParseFailure(string(m.Body)).Reason)
+		return outcome[V]{err: &LoadError{Key: t.key, Err: reason, Remote: true}, asOf: d.After}
+	case m.Kind == format.MsgValue:
+		return w.decode(m, d.After)
+	case m.Kind == format.MsgUnusable:
 		w.unusable = true
 	}
 	return outcome[V]{}
 }
 
-// decode returns the result in a message, or the zero outcome if the result cannot be decoded.
-func (w *waiter[V]) decode(m message) outcome[V] {
+// decode returns the result in a message for the calls from before asOf, or the zero outcome if the result cannot be decoded.
+func (w *waiter[V]) decode(m format.Message, asOf transport.Seq) outcome[V] {
 	c, key := w.cache, w.task.key
-	f, err := decodeFrame(m.body)
+	f, err := format.DecodeFrame(m.Body)
 	var entry Entry[V]
 	if err == nil {
 		entry, err = c.decodeEntry(w.task.by, f, Waited)
@@ -152,11 +157,11 @@ func (w *waiter[V]) decode(m message) outcome[V] {
 		w.unusable = true
 		return outcome[V]{}
 	}
-	out, left := foundValue[V]{absent: f.absent, entry: entry}.outcome(key), f.fresh
+	out, left := foundValue[V]{absent: f.Absent, entry: entry}.outcome(key), f.Fresh
 	if left <= time.Millisecond { // the value is probably not stored, so reading again would cost another load
 		left = w.maxPollGap()
 	}
-	out.usableUntil = usableUntil(w.caughtUp, left)
+	out.asOf, out.usableUntil = asOf, usableUntil(w.caughtUp, left)
 	return out
 }
 
@@ -165,20 +170,20 @@ const keepListeningFor = 2 * DefaultPollFallback
 
 // keepListening subscribes to a key's channel for a moment if a flight's load has lost its claim. The calls that began too late
 // for that load are about to start another flight. If that flight subscribed only after it had found the lock held, it could
-// miss the msgBegan of the next load, and the calls would have to wait for a third load.
+// miss the format.MsgBegan of the next load, and the calls would have to wait for a third load.
 func (c *Cache[V]) keepListening(t task[V], out outcome[V]) {
 	if !out.fenced && !out.unshared {
 		return
 	}
-	l := c.subscriber.listen(t.names.channel)
+	l := c.subscriber.Listen(t.names.channel)
 	c.wg.Go(func() {
-		defer l.stop()
+		defer l.Stop()
 		_ = clock.SleepOn(c.closeCtx, c.cfg.clock, keepListeningFor, nil) // returns early only on Close
 	})
 }
 
 func (w *waiter[V]) stop() {
 	if w.listener != nil {
-		w.listener.stop()
+		w.listener.Stop()
 	}
 }

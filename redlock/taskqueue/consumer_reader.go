@@ -23,6 +23,8 @@ type reader struct {
 	member member
 	// private is true if the reader opens its own connection, so that blocking reads do not occupy the client's pool.
 	private bool
+	// createsGroup is true if a read creates a missing group. A Consumer does that itself; see restoreGroup.
+	createsGroup bool
 
 	// sharedUntil is when to try a private connection again, after one has failed to open. opened is when conn was taken
 	// from node. Only the reading goroutine uses these two fields.
@@ -91,6 +93,8 @@ func (r *reader) read(ctx context.Context, count int64, block time.Duration) ([]
 		defer time.AfterFunc(block+time.Second, func() { r.interrupt(ctx) }).Stop()
 		defer r.abortIfMoved(ctx)()
 	}
+	node := r.node
+	defer time.AfterFunc(block+deadAfter, func() { _ = node.Close() }).Stop()
 	messages, err := r.readOn(ctx, conn, count, block)
 	if isRedirect(err) { // the stream's slot is moving, and only the Cluster client follows redirects
 		return r.readShared(ctx, server, count, block)
@@ -100,6 +104,10 @@ func (r *reader) read(ctx context.Context, count int64, block time.Duration) ([]
 	}
 	return messages, err
 }
+
+// deadAfter is how long a read may be overdue before its private connection is closed. That is only needed on a connection without
+// deadlines, so it is longer than the ten seconds after which go-redis gives up.
+const deadAfter = 11 * time.Second
 
 func isRedirect(err error) bool {
 	return redis.HasErrorPrefix(err, "MOVED ") || redis.HasErrorPrefix(err, "ASK ")
@@ -141,8 +149,7 @@ func (r *reader) abortIfMoved(ctx context.Context) (stop func()) {
 	}
 }
 
-// readOn reads new entries over conn, once. It creates the group if it is missing. With block 0 it does not wait;
-// otherwise it waits at least a millisecond.
+// readOn reads new entries over conn, once. With block 0 it does not wait; otherwise it waits at least a millisecond.
 func (r *reader) readOn(ctx context.Context, conn redisConn, count int64, block time.Duration) ([]redis.XMessage, error) {
 	for created := false; ; created = true {
 		messages, err := r.readGroup(ctx, conn, count, block)
@@ -151,7 +158,7 @@ func (r *reader) readOn(ctx context.Context, conn redisConn, count int64, block 
 			return nil, nil
 		case err == nil:
 			return messages, nil
-		case created || !isNoGroup(err):
+		case created || !r.createsGroup || !isNoGroup(err):
 			return nil, commandError("read", r.member.stream, err)
 		}
 		if err := makeGroup(ctx, r.client, r.member); err != nil {
@@ -172,6 +179,9 @@ func (r *reader) readGroup(ctx context.Context, conn redisConn, count int64, blo
 	cmd := noRetryRead{conn.Pipeline().XReadGroup(ctx, &redis.XReadGroupArgs{
 		Group: r.member.group, Consumer: r.member.consumer, Streams: []string{r.member.stream, ">"}, Count: count, Block: wait,
 	})}
+	if redisscript.AvoidsDeadlines(r.client) {
+		cmd = withoutReadTimeout(ctx, cmd)
+	}
 	_ = conn.Process(ctx, cmd) // cmd.Result returns the same error
 	streams, err := cmd.Result()
 	redisscript.NoteFailure(ctx, r.client, err)
@@ -186,6 +196,13 @@ func (r *reader) readGroup(ctx context.Context, conn redisConn, count int64, blo
 type noRetryRead struct{ *redis.XStreamSliceCmd }
 
 func (noRetryRead) NoRetry() bool { return true }
+
+// withoutReadTimeout returns a copy of cmd for which go-redis sets no deadline of its own.
+func withoutReadTimeout(ctx context.Context, cmd noRetryRead) noRetryRead {
+	plain := redis.NewXStreamSliceCmd(ctx, cmd.Args()...)
+	plain.SetFirstKeyPos(int8(len(cmd.Args()) - 2)) // the arguments end with the stream and its ID
+	return noRetryRead{plain}
+}
 
 // A redisConn is a client, or a single connection of one.
 type redisConn interface {

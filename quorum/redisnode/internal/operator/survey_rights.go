@@ -3,6 +3,7 @@ package operator
 import (
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"regexp"
 	"slices"
@@ -11,23 +12,24 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/quorumlock/quorumlock/internal/survey"
+	"github.com/quorumlock/quorumlock/quorum"
 )
 
 // This file finds out which commands a server would refuse, without changing anything. A replica rejects every write, so a trial
 // lock is impossible there. But Redis checks that a command exists, and that the user may run it, before it checks the server's
 // role, the key's slot or the values of the arguments.
 
-// A probe is a command whose arguments are invalid, or leave it nothing to do. key is the key whose permission it tests, or "".
-type probe struct {
+// A rightsCheck is a command whose arguments are invalid, or leave it nothing to do. key is the key whose permission it tests, or "".
+type rightsCheck struct {
 	key     string
 	command []any
 }
 
-// lockProbes returns a probe for each command and key that acquiring, renewing and releasing need.
-func (v *surveyor) lockProbes() []probe {
+// lockChecks returns a check for each command and key that acquiring, renewing and releasing need.
+func (v *surveyor) lockChecks() []rightsCheck {
 	lock, meta := v.LockPrefix+v.Key, v.MetaKey
 	token := ownPrefix + v.LockPrefix + "token:" + lock
-	probes := []probe{
+	checks := append([]rightsCheck{
 		{lock, []any{"eval", "return 1", 1, lock}},
 		{lock, []any{"evalsha", strings.Repeat("0", 40), 1, lock}},
 		{"", []any{"time"}},
@@ -37,26 +39,47 @@ func (v *surveyor) lockProbes() []probe {
 		{lock, []any{"pexpire", lock, "never"}},
 		{"", []any{"del", lock + ":" + rand.Text()}}, // the lock itself may be in use
 		{token, []any{"set", token, "", "px", 0}},
-		{meta, []any{"hmget", meta, ""}},
-		{meta, []any{"hset", meta, "a", "b", "without a value"}},
-	}
+	}, v.metaChecks()...)
 	if v.Guarded {
-		probes = append(probes, probe{meta, []any{"hdel", meta, ""}}, probe{"", []any{"info", "cluster"}})
+		checks = append(checks, rightsCheck{meta, []any{"hdel", meta, ""}}, rightsCheck{"", []any{"info", "cluster"}})
 	}
 	if v.Group != nil && v.Group.Replicas > 0 {
-		probes = append(probes, probe{"", []any{"wait", 0, 1}})
+		checks = append(checks, rightsCheck{"", []any{"wait", 0, 1}})
 	}
 	if v.Group != nil && v.Group.Tag != "" {
-		probes = append(probes, probe{"", []any{"cluster", "slots"}})
+		checks = append(checks, rightsCheck{"", []any{"cluster", "slots"}})
 	}
-	return probes
+	return checks
 }
 
-// send returns the error of each probe.
-func send(ctx context.Context, client *redis.Client, probes []probe) (errs []error) {
-	replies, _ := client.Pipelined(ctx, func(p redis.Pipeliner) error { // most probes fail by design
-		for _, probe := range probes {
-			p.Do(ctx, probe.command...)
+// metaChecks returns a check for each command that fencing tokens need on the hash with the node's state.
+func (s *Server) metaChecks() []rightsCheck {
+	return []rightsCheck{{s.MetaKey, []any{"hmget", s.MetaKey, ""}}, {s.MetaKey, []any{"hset", s.MetaKey, "a", "b", "without a value"}}}
+}
+
+// checkTokenRights returns an error if the server refuses what the fencing tokens of all locks need. It cannot check the counters,
+// whose keys depend on the locks' names. The error does not quote the reply: a denied key would pass for one of a single lock.
+func (s *Server) checkTokenRights(ctx context.Context) error {
+	client, closeClient := s.cancelableClient(ctx)
+	defer closeClient()
+	for _, err := range send(ctx, client, s.metaChecks()) {
+		if s.Code(err) != "NOPERM" && !isUnknownCommand(err) {
+			continue
+		}
+		err = s.Failure(err, "+hmget +hset ~"+s.MetaKey+" and the token counters of its locks, or do without tokens (WithoutToken)")
+		if failure, is := errors.AsType[*quorum.NodeError](err); is {
+			failure.Err = fmt.Errorf("the Redis user cannot get fencing tokens (%s)", failure.Advice)
+		}
+		return err
+	}
+	return nil
+}
+
+// send returns the error of each check.
+func send(ctx context.Context, client *redis.Client, checks []rightsCheck) (errs []error) {
+	replies, _ := client.Pipelined(ctx, func(p redis.Pipeliner) error { // most checks fail by design
+		for _, check := range checks {
+			p.Do(ctx, check.command...)
 		}
 		return nil
 	})
@@ -68,9 +91,9 @@ func send(ctx context.Context, client *redis.Client, probes []probe) (errs []err
 
 // checkRights sets to.Denied and to.Unknown.
 func (v *surveyor) checkRights(ctx context.Context, client *redis.Client, to *survey.Server) {
-	probes := v.lockProbes()
-	for i, err := range send(ctx, client, probes) {
-		switch p := probes[i]; {
+	checks := v.lockChecks()
+	for i, err := range send(ctx, client, checks) {
+		switch p := checks[i]; {
 		case isUnknownCommand(err):
 			to.Unknown = append(to.Unknown, strings.ToUpper(fmt.Sprint(p.command[0])))
 		case !redis.HasErrorPrefix(err, "NOPERM"):
@@ -100,13 +123,13 @@ var monitoring = [][]any{{"ping"}, {"info"}, {"publish", helloChannel, ""}, {"su
 // checkPromotion sets replica.UnknownToSentinel and replica.SentinelRights.
 func (v *surveyor) checkPromotion(ctx context.Context, client *redis.Client, replica *survey.Server) {
 	// The number of arguments is wrong, which Redis notices before it checks a permission.
-	var probes []probe
+	var checks []rightsCheck
 	for _, command := range [][]any{{"multi", ""}, {"slaveof"}, {"config"}, {"client"}, {"exec", ""}, {"publish"}, {"subscribe"}} {
-		probes = append(probes, probe{command: command})
+		checks = append(checks, rightsCheck{command: command})
 	}
-	for i, err := range send(ctx, client, probes) {
+	for i, err := range send(ctx, client, checks) {
 		if isUnknownCommand(err) {
-			replica.UnknownToSentinel = append(replica.UnknownToSentinel, strings.ToUpper(fmt.Sprint(probes[i].command[0])))
+			replica.UnknownToSentinel = append(replica.UnknownToSentinel, strings.ToUpper(fmt.Sprint(checks[i].command[0])))
 		}
 	}
 	if mayDryRun(ctx, client) {
@@ -155,7 +178,7 @@ func rightsOf(ctx context.Context, client *redis.Client, user string, commands [
 	return rights
 }
 
-// tryRenewal sets the expiry of the probe key in a script, as a renewal does. The key need not exist.
+// tryRenewal sets the expiry of quorum.ProbeKey in a script, as a renewal does. The key need not exist.
 func (s *Server) tryRenewal(ctx context.Context) error {
 	client, closeClient := s.cancelableClient(ctx)
 	defer closeClient()

@@ -13,10 +13,6 @@ import (
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/wire"
 )
 
-// maxHandshakeRetries limits how often a request for a lock is resent on a new connection after the server has restarted or
-// lost its data.
-const maxHandshakeRetries = 2
-
 // connectOnce connects the new link l to one server.
 func (p *Pipe) connectOnce(ctx context.Context, l *link, progress *dial.Progress) error {
 	var state *quorum.GuardState
@@ -57,11 +53,16 @@ func (p *Pipe) prepare(ctx context.Context, l *link, cn *redis.Conn) (*quorum.Gu
 			return nil, &dial.LayerError{Err: err}
 		}
 	}
+	if p.unreplicated != nil {
+		if err := p.unreplicated.handshake(ctx, p, l, cn); err != nil {
+			return nil, &dial.LayerError{Err: err}
+		}
+	}
 	p.mu.Lock()
 	guard := p.guard
 	p.mu.Unlock()
 	if guard == nil {
-		return nil, nil // without a guard there is no state
+		return nil, p.askForEvictions(ctx, cn) // without a guard there is no state
 	}
 	state, err := p.guardHandshake(ctx, cn, guard)
 	if err != nil {
@@ -85,6 +86,7 @@ func (p *Pipe) guardHandshake(ctx context.Context, cn *redis.Conn, g *quorum.Gua
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		p.checkMaxTTL(reply)
+		p.noteEviction(reply.HasEvicted())
 	}
 	return state, err
 }
@@ -115,6 +117,7 @@ func (p *Pipe) guardAnswer(l *link, r *request, reply wire.StateReply) *request 
 		l.stale = true // the connection now leads to a different server process
 	}
 	p.checkMaxTTL(reply)
+	p.noteEviction(reply.HasEvicted())
 	p.noteGuardState(l, state)
 	p.health.noteGuard(state, now)
 	r.settled = true

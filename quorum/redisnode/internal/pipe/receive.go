@@ -6,20 +6,17 @@ import (
 	"time"
 
 	"github.com/quorumlock/quorumlock/quorum"
+	"github.com/quorumlock/quorumlock/quorum/internal/grouprules"
 	"github.com/quorumlock/quorumlock/quorum/internal/needs"
-	"github.com/quorumlock/quorumlock/quorum/internal/terms"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/explain"
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/wire"
 )
 
-// manyAnswers is the number of answers in a reply from which their callers are awaited even in a process that is short of CPU
-// time, where that can cost a time slice. So many callers may be what keeps the process busy, and smaller batches would make that worse.
-const manyAnswers = 16
-
 // readLoop is the reader goroutine of a connection. It reads all replies until the connection closes, except the replies that
-// callers of Fetch read themselves.
+// callers of Fetch read themselves. It writes batches only to a socket of the kernel: on a connection without a buffer, the server
+// may read nothing until its next reply has been read.
 func (p *Pipe) readLoop(l *link) {
-	for p.readReply(l, true) && p.awaitReaderRole(l) {
+	for p.readReply(l, l.Socket.Direct) && p.awaitReaderRole(l) {
 	}
 }
 
@@ -81,11 +78,11 @@ func (p *Pipe) answered(l *link, r *wire.Reply, settled []*request) []*request {
 	b := box.answered()
 	defer p.noteLaneReply(l, b)
 	p.box.distance = min(p.box.distance, received.Sub(b.sent))
-	if l.Buffered { // only the network poller makes replies late in a busy process, and only a real socket uses it
+	if l.Socket.Direct { // only the network poller makes replies late in a busy process, and only a real socket uses it
 		p.starvation.Observe(l.heard.Sub(b.at) - p.box.distance)
 	}
 	p.health.noteReply(b, r, l.heard)
-	var confirmed terms.Outcome // the answers of a single server count as they are
+	var confirmed grouprules.Outcome // the answers of a single server count as they are
 	if p.group != nil {
 		confirmed = p.group.confirmed(p, l, b, &r.Confirmation)
 	}
@@ -115,7 +112,7 @@ func (p *Pipe) answered(l *link, r *wire.Reply, settled []*request) []*request {
 
 // settleBatch applies the script's results to the requests of b, and appends the requests that now have an answer to settled.
 // The caller holds mu.
-func (p *Pipe) settleBatch(l *link, b *batch, results []wire.Result, confirmed terms.Outcome, seen wire.Sample, settled []*request) []*request {
+func (p *Pipe) settleBatch(l *link, b *batch, results []wire.Result, confirmed grouprules.Outcome, seen wire.Sample, settled []*request) []*request {
 	tooLate := false
 	var resend []*request
 	for i, request := range b.requests {
@@ -160,7 +157,7 @@ func (p *Pipe) settle(l *link, r *request, result wire.Result, seen wire.Sample)
 	answer, err := result.Answer(&r.op)
 	if err != nil {
 		failure := p.Explainer.FailureOf(&r.op, err, p.primary.Load())
-		if result.Kind() != terms.Errored {
+		if result.Kind() != grouprules.Errored {
 			return r.fail(failure)
 		}
 		p.noteRejection(l, result.ErrorText(), false)

@@ -13,21 +13,10 @@ import (
 
 // The quarantine of a restarted server begins with the first handshake. If an idle node waited for its next request to
 // reconnect, that request would start the quarantine and fail, however long ago the restart was. So a node whose engine has
-// called WatchQuarantine checks its connection periodically, and opens a new one if it has none. The check sends nothing.
+// called WatchQuarantine checks its connection periodically, and opens a new one if it has none. While the node is idle, the check sends nothing.
 // Replicated groups do not need it, because they check their term once a second.
 //
 // The same check keeps the node's health current, so it also runs without the restart guard.
-
-const (
-	// The longest backoff between two reconnections is half of MaxTTL, so that a restart is noticed within one quarantine, but
-	// it stays between these bounds. A server or proxy that keeps closing connections gets one per longest backoff.
-	minReconnectLimit = 100 * time.Millisecond
-	maxReconnectLimit = 10 * time.Second
-	// maxIdleCheckInterval is the longest time between two checks of the connection.
-	maxIdleCheckInterval = time.Second
-	// trialLoginInterval is how often a node that has had no request yet tries to log in, and how long it waits before the first try.
-	trialLoginInterval = 5 * time.Second
-)
 
 // A reconnector holds the state of the periodic check of a node's connection. The pipe's mu guards it.
 type reconnector struct {
@@ -38,6 +27,8 @@ type reconnector struct {
 	// dialAt is the earliest time for the next reconnection: backoff after the previous one.
 	dialAt  time.Time
 	backoff time.Duration
+	// evictionsCheckedAt is when recheckEvictions last sent a request.
+	evictionsCheckedAt time.Time
 	// isUsed is true once a request has made the node connect, and isTrying while tryLogin runs.
 	isUsed, isTrying bool
 }
@@ -77,6 +68,8 @@ func (p *Pipe) checkConnection(now time.Time) {
 			}
 		case l.state != nil && !l.state.Open && p.guardClient.SawOpen:
 			p.spawn(r.quarantined)
+		default:
+			p.recheckEvictions(l, now)
 		}
 	}
 	p.wakeBy(r.checkAt, now)
