@@ -12,8 +12,8 @@ require (
 	github.com/google/uuid v1.6.0
 	github.com/jonboulle/clockwork v0.5.0
 	github.com/lib/pq v1.12.3
-	github.com/quorumlock/quorumlock v0.0.0-20261230035748-67687d044b7b
-	github.com/quorumlock/quorumlock/redlock/redlockgocron v0.0.0-20261230035748-67687d044b7b
+	github.com/quorumlock/quorumlock v0.0.0-20261230071339-ebf5a2d157b9
+	github.com/quorumlock/quorumlock/redlock/redlockgocron v0.0.0-20261230071339-ebf5a2d157b9
 	github.com/redis/go-redis/v9 v9.24.1
 	github.com/robfig/cron/v3 v3.0.1
 	gorm.io/driver/mysql v1.5.7

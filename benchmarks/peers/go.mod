@@ -12,7 +12,7 @@ require (
 	github.com/go-redsync/redsync/v4 v4.18.0
 	github.com/hashicorp/vault/sdk v0.25.1
 	github.com/hibiken/asynq v0.26.0
-	github.com/quorumlock/quorumlock v0.0.0-20261230035748-67687d044b7b
+	github.com/quorumlock/quorumlock v0.0.0-20261230071339-ebf5a2d157b9
 	github.com/redis/go-redis/v9 v9.24.1
 	github.com/redis/rueidis v1.0.79
 	github.com/redis/rueidis/rueidiscompat v1.0.79

@@ -9,7 +9,7 @@ require (
 	github.com/moby/moby/api v1.55.0
 	github.com/moby/moby/client v0.5.0
 	github.com/opencontainers/image-spec v1.1.1
-	github.com/quorumlock/quorumlock v0.0.0-20261230035748-67687d044b7b
+	github.com/quorumlock/quorumlock v0.0.0-20261230071339-ebf5a2d157b9
 	github.com/redis/go-redis/v9 v9.24.1
 	github.com/testcontainers/testcontainers-go v0.44.0
 )

@@ -7,7 +7,7 @@ toolchain go1.26.8
 require (
 	github.com/bsm/redislock v0.10.0
 	github.com/go-redsync/redsync/v4 v4.18.0
-	github.com/quorumlock/quorumlock v0.0.0-20261230035748-67687d044b7b
+	github.com/quorumlock/quorumlock v0.0.0-20261230071339-ebf5a2d157b9
 	github.com/redis/go-redis/v9 v9.24.1
 )
 

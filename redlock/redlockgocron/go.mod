@@ -7,7 +7,7 @@ toolchain go1.26.8
 require (
 	github.com/go-co-op/gocron/v2 v2.23.2
 	github.com/google/uuid v1.6.0
-	github.com/quorumlock/quorumlock v0.0.0-20261230035748-67687d044b7b
+	github.com/quorumlock/quorumlock v0.0.0-20261230071339-ebf5a2d157b9
 )
 
 require (

@@ -5,7 +5,7 @@ go 1.26.0
 toolchain go1.26.8
 
 require (
-	github.com/quorumlock/quorumlock v0.0.0-20261230035748-67687d044b7b
+	github.com/quorumlock/quorumlock v0.0.0-20261230071339-ebf5a2d157b9
 	go.opentelemetry.io/otel v1.48.0
 	go.opentelemetry.io/otel/metric v1.48.0
 	go.opentelemetry.io/otel/sdk v1.48.0

@@ -6,7 +6,7 @@ toolchain go1.26.8
 
 require (
 	github.com/prometheus/client_golang v1.25.0
-	github.com/quorumlock/quorumlock v0.0.0-20261230035748-67687d044b7b
+	github.com/quorumlock/quorumlock v0.0.0-20261230071339-ebf5a2d157b9
 	github.com/redis/go-redis/v9 v9.24.1
 	golang.org/x/sync v0.25.0
 )
