@@ -41,7 +41,7 @@ func TestRun_MeasuresEveryScenario(t *testing.T) {
 			// Raise the TTLs, because a busy machine may pause a process for longer than those of the tiny plan.
 			s.Plan.Cache.Trouble.LockTTL, s.Plan.Cache.Trouble.Slow, s.Plan.Failover.TTL = 2*time.Second, 3*time.Second, 2*time.Second
 			s.Tell = func(format string, _ ...any) {
-				if strings.Contains(format, "mutual exclusion") {
+				if strings.Contains(format, "exclude each other") {
 					exclusionChecks++
 				}
 			}
