@@ -23,7 +23,7 @@ func TestTryAcquire_FailedAttemptLeavesNoKeysOnRedis(t *testing.T) {
 			p.DropReply(1, request, faultproxy.ThenSilence)
 		}},
 		"the requests arrive after the cleanup": {faultproxy.CommandHeld, func(p *faultproxy.Proxy, request faultproxy.Match) {
-			p.HoldCommand(1, request, nodeTimeout*3/2)
+			p.HoldCommand(1, request, 3*nodeTimeout) // so long that the timeout comes first even after a stall
 		}},
 	}
 	for what, fault := range faults {
