@@ -27,10 +27,10 @@ func TestRecipe_LocksOnMiniredis(t *testing.T) {
 		"job":         redis.NewClient(&redis.Options{Addr: server.Addr()}),
 		"{locks}:job": redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{server.Addr()}}),
 	} {
-		defer client.Close()
+		t.Cleanup(func() { _ = client.Close() })
 		locker, err := newLocker(t.Context(), client, 0, redlock.WithGuard(redlock.GuardOff))
 		testkit.Must(t, err)
-		defer locker.Close()
+		t.Cleanup(func() { _ = locker.Close() })
 		testkit.EventuallySucceeds(t, "a second caller finds the lock held", func() error {
 			server.FastForward(time.Minute) // expires what an earlier attempt has left
 			if _, err := lock(t.Context(), locker, "job"); err != nil {
