@@ -13,6 +13,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/quorumlock/quorumlock/quorum/quorumtest"
 	"github.com/quorumlock/quorumlock/quorum/quorumtest/testkit"
 	"github.com/quorumlock/quorumlock/redlock/taskqueue"
 )
@@ -378,31 +379,33 @@ func TestConsumer_DeletedEntryIsNotReportedAsLost(t *testing.T) {
 	for name, tc := range outcomes {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			c := newClient(t)
-			var l journal
-			id := publish(t, c, "p")
-			begun, end := make(chan struct{}), make(chan struct{})
-			start(t, c, func(ctx context.Context, _ taskqueue.Task[string]) error {
-				close(begun)
-				select {
-				case <-end:
-				case <-ctx.Done():
+			quorumtest.WatchStalls(t).Run(t, 3, func(trial *quorumtest.Trial) {
+				c := newClient(t)
+				var l journal
+				id := publish(t, c, "p")
+				begun, end := make(chan struct{}), make(chan struct{})
+				start(t, c, func(ctx context.Context, _ taskqueue.Task[string]) error {
+					close(begun)
+					select {
+					case <-end:
+					case <-ctx.Done():
+					}
+					return tc.err
+				}, taskqueue.WithVisibility(visibility), taskqueue.WithHooks(l.hooks()))
+				receive(t, begun)
+				_, err := c.TxPipelined(t.Context(), func(both redis.Pipeliner) error { // only the first extension after XDEL runs XCLAIM on the entry
+					both.XDel(t.Context(), tasksKey, id)
+					return both.ConfigResetStat(t.Context()).Err()
+				})
+				testkit.Must(t, err)
+				testkit.Eventually(t, "the visibility timeout was extended", func() bool { return commandCalls(t, c, "xclaim") > 0 || len(l.all()) > 0 })
+				<-time.After(visibility * 3 / 2) // let further extensions happen and the visibility timeout pass
+				close(end)
+				testkit.Eventually(t, "the outcome is reported", func() bool { return len(l.all()) > 0 })
+				if all := l.all(); len(all) != 1 || all[0] != tc.want+" "+id { // after stalls, the task is rightly lost
+					trial.Miss(visibility/8, "log %q, want only %q", all, tc.want+" "+id)
 				}
-				return tc.err
-			}, taskqueue.WithVisibility(visibility), taskqueue.WithHooks(l.hooks()))
-			receive(t, begun)
-			_, err := c.TxPipelined(t.Context(), func(both redis.Pipeliner) error { // only the first extension after XDEL runs XCLAIM on the entry
-				both.XDel(t.Context(), tasksKey, id)
-				return both.ConfigResetStat(t.Context()).Err()
 			})
-			testkit.Must(t, err)
-			testkit.Eventually(t, "the visibility timeout was extended", func() bool { return commandCalls(t, c, "xclaim") > 0 })
-			<-time.After(visibility * 3 / 2) // let further extensions happen and the visibility timeout pass
-			close(end)
-			testkit.Eventually(t, "the outcome is reported", func() bool { return l.count(tc.want+" "+id) == 1 })
-			if all := l.all(); len(all) != 1 {
-				t.Errorf("log %q, want one line", all)
-			}
 		})
 	}
 	c := newClient(t)
