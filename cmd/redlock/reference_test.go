@@ -66,11 +66,23 @@ type reference struct {
 	*testing.T
 	strings.Builder
 	commands []*kong.Node
+	objects  []jsonObject // the JSON objects that the page has described so far
 }
 
-func isConnectionFlag(flag *kong.Flag) bool {
-	return flag.Group != nil && flag.Group.Key == "Connection"
+// isCommon reports whether a flag is described under "Common flags": it is a connection flag, or many commands have it with
+// the same meaning and default.
+func (r *reference) isCommon(flag *kong.Flag) bool {
+	const many = 4
+	uses := 0
+	for _, command := range r.commands {
+		if slices.ContainsFunc(command.Flags, func(f *kong.Flag) bool { return sameFlag(f, flag) }) {
+			uses++
+		}
+	}
+	return uses >= many || flag.Group != nil && flag.Group.Key == "Connection"
 }
+
+func sameFlag(a, b *kong.Flag) bool { return slices.Equal(flagRow(a), flagRow(b)) }
 
 func linkTo(command *kong.Node) string {
 	return fmt.Sprintf("[%#q](#%s)", command.Path(), strings.ReplaceAll(command.FullPath(), " ", "-"))
@@ -78,31 +90,25 @@ func linkTo(command *kong.Node) string {
 
 // overview adds the tables that span all commands.
 func (r *reference) overview() {
-	var commands, variables [][]string
-	var shared []*kong.Flag
+	var commands [][]string
+	var common []*kong.Flag
 	for _, command := range r.commands {
 		commands = append(commands, []string{linkTo(command), markdown(command.Help)})
 		for _, flag := range command.Flags {
-			if isConnectionFlag(flag) && !slices.ContainsFunc(shared, func(f *kong.Flag) bool { return f.Name == flag.Name }) {
-				shared = append(shared, flag)
-			}
-			for _, variable := range flag.Envs {
-				if at := slices.IndexFunc(variables, func(row []string) bool { return row[0] == doctest.Code(variable) }); at >= 0 {
-					variables[at][2] += ", " + linkTo(command)
-				} else {
-					variables = append(variables, []string{doctest.Code(variable), doctest.Code("--" + flag.Name), linkTo(command)})
-				}
+			if r.isCommon(flag) && !slices.ContainsFunc(common, func(f *kong.Flag) bool { return sameFlag(f, flag) }) {
+				common = append(common, flag)
 			}
 		}
 	}
 	r.WriteString("\n## Commands\n")
 	r.table(commands, "Command", "Purpose")
-	r.WriteString("\n## Connection flags\n")
-	r.flags(shared)
+	r.WriteString("\n## Common flags\n")
+	r.paragraphs("Each command's section lists the common flags that it accepts. If a flag has another meaning or default for " +
+		"a command, that section describes it instead.")
+	r.flags(common)
 	r.WriteString("\n## Environment variables\n")
-	r.paragraphs("A flag on the command line overrides its environment variable, and the variable overrides the file of --config.")
-	slices.SortFunc(variables, slices.Compare)
-	r.table(variables, "Variable", "Flag", "Commands")
+	r.paragraphs("If a flag has an environment variable, its description names it. The flag overrides the variable, and the " +
+		"variable overrides the file of --config.")
 	r.paragraphs("NO_COLOR turns colors off. Two commands also set variables: redlock run passes REDLOCK_NAME and REDLOCK_SLOT " +
 		"to its command, and redlock restart passes REDLOCK_NODE, REDLOCK_HOST and REDLOCK_PORT to its shell command.")
 }
@@ -121,15 +127,15 @@ func (r *reference) command(command *kong.Node) {
 		rows = append(rows, []string{doctest.Code(e.name), markdown(e.text)})
 	}
 	r.table(rows, "Argument", "Meaning")
-	r.flags(slices.DeleteFunc(slices.Clone(command.Flags), isConnectionFlag))
-	var shared []string
+	r.flags(slices.DeleteFunc(slices.Clone(command.Flags), r.isCommon))
+	var common []string
 	for _, flag := range command.Flags {
-		if isConnectionFlag(flag) {
-			shared = append(shared, doctest.Code("--"+flag.Name))
+		if r.isCommon(flag) {
+			common = append(common, doctest.Code("--"+flag.Name))
 		}
 	}
-	if len(shared) > 0 {
-		fmt.Fprintf(&r.Builder, "\n[Connection flags](#connection-flags): %s.\n", strings.Join(shared, ", "))
+	if len(common) > 0 {
+		fmt.Fprintf(&r.Builder, "\n[Common flags](#common-flags): %s.\n", strings.Join(common, ", "))
 	}
 	if command.Parent.Type == kong.CommandNode {
 		fmt.Fprintf(&r.Builder, "\nAll flags of %s apply.\n", linkTo(command.Parent))
@@ -155,39 +161,100 @@ func (r *reference) flags(flags []*kong.Flag) {
 		if flag.Help == "" {
 			r.Errorf("--%s has no description", flag.Name)
 		}
-		text := markdown(flag.Help)
-		for _, variable := range flag.Envs {
-			text += " Variable: " + doctest.Code(variable) + "."
-		}
-		rows = append(rows, []string{doctest.Code(flagName(flag)), doctest.Code(flag.Default), text})
+		rows = append(rows, flagRow(flag))
 	}
 	r.table(rows, "Flag", "Default", "Meaning")
+}
+
+func flagRow(flag *kong.Flag) []string {
+	text := markdown(flag.Help)
+	for _, variable := range flag.Envs {
+		text += " Variable: " + doctest.Code(variable) + "."
+	}
+	return []string{doctest.Code(flagName(flag)), doctest.Code(flag.Default), text}
 }
 
 // output adds the table of a JSON document. The fields and their types come from the Go type that the command encodes.
 func (r *reference) output(command *kong.Node, output cli.Output) {
 	r.paragraphs(output.When)
-	var rows [][]string
+	fields := documentFields("", reflect.TypeOf(output.Document))
 	used := make(map[string]bool)
-	for _, field := range documentFields("", reflect.TypeOf(output.Document)) {
-		key := field.path
+	for i, field := range fields {
+		key := field.path()
 		if output.Fields[key] == "" {
 			key = key[max(strings.LastIndex(key, "."), 0):]
 		}
 		if used[key] = true; output.Fields[key] == "" {
-			r.Errorf("%s does not describe the JSON field %s", command.FullPath(), field.path)
+			r.Errorf("%s does not describe the JSON field %s", command.FullPath(), field.path())
 		}
-		rows = append(rows, []string{doctest.Code(field.path), field.kind, markdown(output.Fields[key])})
+		fields[i].meaning = markdown(output.Fields[key])
 	}
 	for key := range output.Fields {
 		if !used[key] {
 			r.Errorf("%s describes the JSON field %s, which does not exist", command.FullPath(), key)
 		}
 	}
-	r.table(rows, "JSON field", "Type", "Meaning")
+	r.table(r.fieldRows(command, fields), "JSON field", "Type", "Meaning")
 }
 
-type documentField struct{ path, kind string }
+// fieldRows returns the rows of a document's table. The fields that an object shares with an earlier object get one row,
+// which refers to that object.
+func (r *reference) fieldRows(command *kong.Node, fields []documentField) (rows [][]string) {
+	repeats := make(map[string]jsonObject) // by prefix
+	for _, field := range fields {
+		repeat, seen := repeats[field.prefix]
+		if !seen {
+			own := slices.DeleteFunc(slices.Clone(fields), func(f documentField) bool { return f.prefix != field.prefix })
+			repeat = r.repeatedFields(own)
+			repeats[field.prefix] = repeat
+			r.objects = append(r.objects, jsonObject{objectName(command, field.prefix), own})
+		}
+		switch slices.Index(repeat.fields, field) {
+		case -1:
+			rows = append(rows, []string{doctest.Code(field.path()), field.kind, field.meaning})
+		case 0:
+			var paths []string
+			for _, f := range repeat.fields {
+				paths = append(paths, doctest.Code(f.path()))
+			}
+			rows = append(rows, []string{strings.Join(paths, ", "), "", "As in " + repeat.name + "."})
+		}
+	}
+	return rows
+}
+
+// repeatedFields finds the earlier object that has most of the fields, and returns its name with those fields. The result
+// is empty if they are too few to be worth a reference.
+func (r *reference) repeatedFields(fields []documentField) (best jsonObject) {
+	const tooFew = 2
+	for _, earlier := range r.objects {
+		shared := slices.DeleteFunc(slices.Clone(fields), func(f documentField) bool {
+			f.prefix = earlier.fields[0].prefix
+			return !slices.Contains(earlier.fields, f)
+		})
+		if len(shared) > max(tooFew, len(best.fields)) {
+			best = jsonObject{earlier.name, shared}
+		}
+	}
+	return best
+}
+
+func objectName(command *kong.Node, prefix string) string {
+	if prefix == "" {
+		return "the output of " + linkTo(command)
+	}
+	return doctest.Code(strings.TrimSuffix(prefix, ".")) + " of " + linkTo(command)
+}
+
+// A jsonObject is a document, or an object inside one. name is a Markdown reference to its description.
+type jsonObject struct {
+	name   string
+	fields []documentField
+}
+
+type documentField struct{ prefix, name, kind, meaning string }
+
+func (f documentField) path() string { return f.prefix + f.name }
 
 // documentFields lists the fields of a struct type, each followed by its own fields. prefix starts every path.
 func documentFields(prefix string, of reflect.Type) (fields []documentField) {
@@ -205,7 +272,7 @@ func documentFields(prefix string, of reflect.Type) (fields []documentField) {
 			if strings.HasPrefix(options, "omit") {
 				kind += ", optional"
 			}
-			fields = append(fields, documentField{prefix + name, kind})
+			fields = append(fields, documentField{prefix: prefix, name: name, kind: kind})
 			if inner != nil {
 				fields = append(fields, documentFields(below, inner)...)
 			}

@@ -24,7 +24,7 @@ func TestReferencePage(t *testing.T) {
 	t.Parallel()
 	r := &reference{t: t, fleet: newFleet(t), undocumented: gateway.CommandDocs(), kinds: gateway.RefusalKinds()}
 	page, err := template.New("reference.tmpl").Funcs(template.FuncMap{
-		"command": r.command, "example": r.example, "kind": r.kind,
+		"command": r.command, "given": r.given, "example": r.example, "kind": r.kind,
 	}).ParseFiles("testdata/reference.tmpl")
 	testkit.Must(t, err)
 	var text strings.Builder
@@ -54,6 +54,8 @@ type reference struct {
 	kinds        map[string]bool
 	// current is the command whose section still lacks an example.
 	current string
+	// setup holds the commands that the next example sends first, without showing them.
+	setup []string
 }
 
 // command starts the section of a command. key is the command's database and name, as in "0 lock.acquire".
@@ -80,6 +82,12 @@ func (r *reference) kind(name string) (string, error) {
 	return "`" + name + "`", nil
 }
 
+// given sets the commands that prepare the next example. The page must say what they do, because the example omits them.
+func (r *reference) given(commands ...string) string {
+	r.setup = commands
+	return ""
+}
+
 // example sends commands to a new gateway with one lock node, and returns the transcript as redis-cli shows it.
 func (r *reference) example(commands ...string) (string, error) {
 	if r.current != "" && !strings.Contains("\n"+strings.Join(commands, "\n"), "\n"+r.current) {
@@ -99,6 +107,10 @@ func (r *reference) example(commands ...string) (string, error) {
 	r.current = ""
 	s := f.serve(f.locker(redlock.WithMaxTTL(30*time.Second)), opts...)
 	d := &transcript{rawConn: s.dial(), t: r.t, shown: make(map[string]string), actual: make(map[string]string)}
+	for _, command := range r.setup {
+		d.say(command)
+	}
+	r.setup = nil
 	text := "```text\n"
 	for _, command := range commands {
 		text += "> " + command + "\n" + d.say(command) + "\n"

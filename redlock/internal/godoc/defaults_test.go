@@ -15,25 +15,24 @@ import (
 // defaultSentence finds the sentence of a doc comment that states the default, such as "Default: no limit."
 var defaultSentence = regexp.MustCompile(`(?:^|[.)] )Defaults?:? (.+?)\.(?: |$)`)
 
-// checkedDefault returns the default that an option's doc comment states, as Markdown. It returns an error if the comment
-// states no default, or a wrong one. To find the real default, it looks up the struct fields that the option sets, and
-// then the constants with which the package initializes those fields.
-func (p *sourcePackage) checkedDefault(o option) (string, error) {
+// checkDefault returns an error if an option's doc comment states no default, or a wrong one. To find the real default, it
+// looks up the struct fields that the option sets, and then the constants with which the package initializes those fields.
+func (p *sourcePackage) checkDefault(o option) error {
 	found := defaultSentence.FindStringSubmatch(strings.Join(strings.Fields(o.Doc), " "))
 	if found == nil {
-		return "", errors.New(`its comment needs a sentence that starts with "Default"`)
+		return errors.New(`its comment needs a sentence that starts with "Default"`)
 	}
 	stated := p.inline(found[1])
 	initial := p.initialValues(p.fieldsSetBy(o.Decl))
 	for _, value := range initial {
 		if !containsWord(stated, value) {
-			return stated, fmt.Errorf("its default is %s, but its comment says %s", value, stated)
+			return fmt.Errorf("its default is %s, but its comment says %s", value, stated)
 		}
 	}
 	if len(initial) == 0 && p.statesNonzero(found[1]) {
-		return stated, fmt.Errorf("its default is the zero value, but its comment says %s", stated)
+		return fmt.Errorf("its default is the zero value, but its comment says %s", stated)
 	}
-	return stated, nil
+	return nil
 }
 
 func containsWord(text, word string) bool {
@@ -87,7 +86,7 @@ func (p *sourcePackage) initialValues(fields []types.Object) (values []string) {
 	return slices.DeleteFunc(values, func(value string) bool { return value == "-1" }) // -1 means "not set"
 }
 
-func TestCheckedDefault_RejectsOptionCommentWithMissingOrWrongDefault(t *testing.T) {
+func TestCheckDefault_RejectsOptionCommentWithMissingOrWrongDefault(t *testing.T) {
 	pkg := newSources().load(t, "redlock/leader")
 	tests := []struct{ option, comment, want string }{
 		{"WithPoll", "Polls. Default [DefaultPoll].", ""},
@@ -103,7 +102,7 @@ func TestCheckedDefault_RejectsOptionCommentWithMissingOrWrongDefault(t *testing
 	for _, tc := range tests {
 		o := options[slices.IndexFunc(options, func(o option) bool { return o.Name == tc.option })]
 		o.Doc = tc.comment
-		if _, err := pkg.checkedDefault(o); (err == nil) != (tc.want == "") || !strings.Contains(fmt.Sprint(err), tc.want) {
+		if err := pkg.checkDefault(o); (err == nil) != (tc.want == "") || !strings.Contains(fmt.Sprint(err), tc.want) {
 			t.Errorf("%s with the comment %q: %v, want %q", tc.option, tc.comment, err, tc.want)
 		}
 	}

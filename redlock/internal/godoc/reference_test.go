@@ -6,6 +6,7 @@ import (
 	"go/doc"
 	"go/types"
 	"path"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -47,9 +48,17 @@ wording may change.
 
 `
 
-const referenceTerms = "A *node* is one Redis server, or one primary with its replicas, that grants locks. A *lease* is one " +
-	"acquisition of a lock.\nOther terms are in the [glossary](glossary.md), and other packages in the " +
-	"[Go reference](go.md).\n\n"
+// termsOf returns the paragraph that defines the project's terms, as far as a page uses them.
+func termsOf(page string) string {
+	var terms string
+	if regexp.MustCompile(`\bnodes?\b`).MatchString(page) {
+		terms += "A *node* is one Redis server, or one primary with its replicas, that grants locks.\n"
+	}
+	if regexp.MustCompile(`\bleases?\b`).MatchString(page) {
+		terms += "A *lease* is one acquisition of a lock.\n"
+	}
+	return terms + "See also the [glossary](glossary.md) and the [other packages](go.md).\n"
+}
 
 func TestReferenceGo(t *testing.T) {
 	sources := newSources()
@@ -58,7 +67,6 @@ func TestReferenceGo(t *testing.T) {
 	for _, listed := range referencePackages {
 		page := &referencePage{t: t, pkg: sources.load(t, listed.dir)}
 		name := path.Base(listed.dir)
-		page.printf("%s# Package %s\n\n%s. Import `%s/%s`.\n\n%s", generatedNotice, name, listed.about, module, listed.dir, referenceTerms)
 		page.writeOptions()
 		page.writeErrors()
 		page.writeHooks()
@@ -71,7 +79,9 @@ func TestReferenceGo(t *testing.T) {
 			contents = append(contents, fmt.Sprintf("[%s](%s#%[1]s)", strings.ToLower(section), file))
 		}
 		index.WriteString(doctest.TableRow(fmt.Sprintf("[%s](%s)", doctest.Code(name), file), listed.about, strings.Join(contents, ", ")))
-		doctest.Golden(t, "docs/reference/"+file, strings.TrimSpace(page.text.String())+"\n")
+		body := strings.TrimSpace(page.text.String())
+		doctest.Golden(t, "docs/reference/"+file, fmt.Sprintf("%s# Package %s\n\n%s. Import `%s/%s`.\n\n%s\n%s\n",
+			generatedNotice, name, listed.about, module, listed.dir, termsOf(body), body))
 	}
 	doctest.Golden(t, "docs/reference/go.md", index.String())
 }
@@ -104,28 +114,41 @@ func (p *referencePage) required(name, comment string) string {
 	return comment
 }
 
+// meaning returns the comment of a declaration as a table cell. It leaves out the name at the start of the comment, because
+// the row already has it.
+func (p *referencePage) meaning(name, comment string) string {
+	text := p.pkg.inline(p.required(name, comment))
+	for _, opening := range []string{name + " is ", name + " "} {
+		if rest, found := strings.CutPrefix(text, opening); found {
+			return strings.ToUpper(rest[:1]) + rest[1:]
+		}
+	}
+	return text
+}
+
 func (p *referencePage) writeOptions() {
 	options := p.pkg.options()
 	if len(options) == 0 {
 		return
 	}
 	p.section("Options")
-	p.printf("%s", doctest.TableHead("option", "type", "default"))
-	for _, o := range options {
-		stated, err := p.pkg.checkedDefault(o)
-		if err != nil {
-			p.t.Errorf("%s.%s: %v", p.pkg.doc.Name, o.Name, err)
-		}
-		p.row(fmt.Sprintf("[%s](#%s)", doctest.Code(o.Name), strings.ToLower(o.Name)), doctest.Code(o.kind.Name), stated)
-	}
-	p.printf("\nThe type of an option determines which calls accept it:\n\n%s", doctest.TableHead("type", "accepted by"))
+	p.printf("%s", doctest.TableHead("type", "options", "accepted by"))
 	for _, kind := range p.pkg.doc.Types {
-		if slices.ContainsFunc(options, func(o option) bool { return o.kind == kind }) {
-			p.row(doctest.Code(kind.Name), doctest.Code(strings.Join(p.pkg.acceptors(kind), "`, `")))
+		var links []string
+		for _, o := range options {
+			if o.kind == kind {
+				links = append(links, fmt.Sprintf("[%s](#%s)", doctest.Code(o.Name), strings.ToLower(o.Name)))
+			}
+		}
+		if len(links) > 0 {
+			p.row(doctest.Code(kind.Name), strings.Join(links, ", "), doctest.Code(strings.Join(p.pkg.acceptors(kind), "`, `")))
 		}
 	}
 	p.printf("\n")
 	for _, o := range options {
+		if err := p.pkg.checkDefault(o); err != nil {
+			p.t.Errorf("%s.%s: %v", p.pkg.doc.Name, o.Name, err)
+		}
 		p.printf("### %s\n\n```text\n%s\n```\n\n%s", o.Name, p.pkg.signature(o.Decl), p.pkg.markdown(o.Doc))
 		for _, param := range o.Decl.Type.Params.List {
 			p.writeValues(p.pkg.typeNamed(types.ExprString(param.Type)))
@@ -140,7 +163,7 @@ func (p *referencePage) writeValues(enum *doc.Type) {
 	}
 	p.printf("%s%s", p.pkg.markdown(enum.Doc), doctest.TableHead("value", "meaning"))
 	for _, v := range declaredValues(enum.Consts) {
-		p.row(doctest.Code(v.name), p.pkg.inline(p.required(v.name, v.comment)))
+		p.row(doctest.Code(v.name), p.meaning(v.name, v.comment))
 	}
 	p.printf("\n")
 }
@@ -185,12 +208,50 @@ func (p *referencePage) writeHooks() {
 	}
 	p.section("Hooks")
 	p.printf("Pass a `Hooks` struct to [`WithHooks`](#withhooks).\n\n%s", p.pkg.markdown(hooks.Doc))
+	var events [][]fieldRow
 	for _, hook := range exportedFields(hooks) {
+		events = append(events, p.fieldRows(p.pkg.typeNamed(types.ExprString(hook.Type.(*ast.FuncType).Params.List[0].Type))))
+	}
+	common := commonFields(events)
+	if len(common) > 0 {
+		p.printf("### Common fields\n\nEach hook lists the common fields that its event has.\n\n")
+		p.writeFields(common)
+	}
+	for i, hook := range exportedFields(hooks) {
 		name := hook.Names[0].Name
 		p.printf("### Hooks.%s\n\n```text\n%[1]s %s\n```\n\n", name, types.ExprString(hook.Type))
 		p.printf("%s", p.pkg.markdown(p.required(name, hook.Doc.Text())))
-		p.writeFields(p.pkg.typeNamed(types.ExprString(hook.Type.(*ast.FuncType).Params.List[0].Type)))
+		p.writeEventFields(events[i], common)
 	}
+}
+
+// commonFields returns the fields that have the same type and meaning in many events.
+func commonFields(events [][]fieldRow) (common []fieldRow) {
+	const many = 3
+	uses := make(map[fieldRow]int)
+	for _, field := range slices.Concat(events...) {
+		if uses[field]++; uses[field] == many {
+			common = append(common, field)
+		}
+	}
+	return common
+}
+
+// writeEventFields names the common fields of an event, and describes the others.
+func (p *referencePage) writeEventFields(fields, common []fieldRow) {
+	var names []string
+	var own []fieldRow
+	for _, field := range fields {
+		if slices.Contains(common, field) {
+			names = append(names, field.names)
+		} else {
+			own = append(own, field)
+		}
+	}
+	if len(names) > 0 {
+		p.printf("[Common fields](#common-fields): %s.\n\n", strings.Join(names, ", "))
+	}
+	p.writeFields(own)
 }
 
 func (p *referencePage) writeEvents(names []string) {
@@ -203,22 +264,36 @@ func (p *referencePage) writeEvents(names []string) {
 
 func (p *referencePage) writeStruct(typ *doc.Type) {
 	p.printf("%s", p.pkg.markdown(p.required(typ.Name, typ.Doc)))
-	p.writeFields(typ)
+	p.writeFields(p.fieldRows(typ))
 }
 
-func (p *referencePage) writeFields(typ *doc.Type) {
-	fields := exportedFields(typ)
+// A fieldRow has the cells of a struct field's table row, as Markdown.
+type fieldRow struct{ names, kind, meaning string }
+
+func (p *referencePage) fieldRows(typ *doc.Type) (rows []fieldRow) {
+	for _, field := range exportedFields(typ) {
+		var names []string
+		for _, name := range field.Names {
+			names = append(names, name.Name)
+		}
+		kind, comment := types.ExprString(field.Type), p.required(typ.Name+"."+names[0], field.Doc.Text())
+		if kind == "bool" {
+			comment = strings.Replace(comment, names[0]+" means that", "True if", 1)
+		}
+		// A comment on several fields needs their names, and keeps them because it does not start with the joined list.
+		list := strings.Join(names, "`, `")
+		rows = append(rows, fieldRow{doctest.Code(list), doctest.Code(kind), p.meaning(list, comment)})
+	}
+	return rows
+}
+
+func (p *referencePage) writeFields(fields []fieldRow) {
 	if len(fields) == 0 {
 		return
 	}
 	p.printf("%s", doctest.TableHead("field", "type", "meaning"))
 	for _, field := range fields {
-		var names []string
-		for _, name := range field.Names {
-			names = append(names, name.Name)
-		}
-		meaning := p.pkg.inline(p.required(typ.Name+"."+names[0], field.Doc.Text()))
-		p.row(doctest.Code(strings.Join(names, "`, `")), doctest.Code(types.ExprString(field.Type)), meaning)
+		p.row(field.names, field.kind, field.meaning)
 	}
 	p.printf("\n")
 }
@@ -233,6 +308,6 @@ func (p *referencePage) writeLimits() {
 	p.section("Limits")
 	p.printf("%s", doctest.TableHead("constant", "value", "meaning"))
 	for _, v := range limits {
-		p.row(doctest.Code(v.name), p.pkg.constant("", v.name), p.pkg.inline(p.required(v.name, v.comment)))
+		p.row(doctest.Code(v.name), p.pkg.constant("", v.name), p.meaning(v.name, v.comment))
 	}
 }
