@@ -38,8 +38,6 @@ type chaosScenario struct {
 	Minority bool `json:"minority,omitzero"`
 	// P99 has the latencies of uncontended locks before, during and after the faults. It is 0 for a phase without a grant.
 	P99 []time.Duration `json:"p99"`
-	// FirstGrants has the microseconds from the end of each fault to the next grant, or -1 if no lock was granted afterwards.
-	FirstGrants []int64 `json:"first_grants,omitempty"`
 }
 
 // extractChaos returns the figures of a results file, or an error if they are unfit to publish.
@@ -89,8 +87,7 @@ func checkChaos(results *campaign.Results) error {
 func extractScenario(run campaign.Run) chaosScenario {
 	s := chaosScenario{
 		Name: run.Scenario, Acquired: run.Report.Covered.Acquired, Minority: run.Availability.Attempts > 0,
-		P99:         measure.Mapped(run.Phases, func(p campaign.Phase) time.Duration { return p.P99 }),
-		FirstGrants: run.Picture.FirstGrants,
+		P99: measure.Mapped(run.Phases, func(p campaign.Phase) time.Duration { return p.P99 }),
 	}
 	for _, v := range run.Report.Verdicts {
 		if v.Invariant == judge.MutualExclusion.Name {
@@ -120,32 +117,4 @@ func (f *chaosFigures) summary() string {
 			{"Attempts on free locks that succeeded in time while a minority of the servers was faulty", outOf(a.Within, a.Attempts)},
 			{"p99 latency of attempts on free locks while a minority of the servers was faulty", micros(during.low()) + " to " + micros(during.high())},
 		})
-}
-
-// byScenario returns the generated part of chaos/development.md.
-func (f *chaosFigures) byScenario() string {
-	header := []string{"Scenario", "Acquisitions", "Times a lock had two holders", "p99 before faults", "p99 during faults", "p99 after faults", "First grant after a fault"}
-	return markdownTable(header, measure.Mapped(f.Scenarios, func(s chaosScenario) []string {
-		return slices.Concat([]string{"`" + s.Name + "`", whole(s.Acquired), whole(s.TwoHolders)}, measure.Mapped(s.P99, phaseLatency), []string{s.slowestFirstGrant()})
-	}))
-}
-
-// notMeasured fills a cell for which the scenario has no figure.
-const notMeasured = "–"
-
-func phaseLatency(p99 time.Duration) string {
-	if p99 == 0 {
-		return notMeasured
-	}
-	return unbroken(duration(p99))
-}
-
-func (s chaosScenario) slowestFirstGrant() string {
-	switch {
-	case len(s.FirstGrants) == 0:
-		return notMeasured
-	case slices.Min(s.FirstGrants) < 0:
-		return "no grant"
-	}
-	return unbroken(micros(float64(slices.Max(s.FirstGrants))))
 }

@@ -39,24 +39,21 @@ func changedCampaign(t *testing.T, change func(*campaign.Results)) string {
 
 func TestGenerate_WritesFiguresOfNewCampaign(t *testing.T) {
 	files, err := generate(root, runs{campaign: changedCampaign(t, func(r *campaign.Results) {
-		r.Runs[0].Picture.FirstGrants = []int64{900, 2_010_000, 3000}
 		r.Runs[0].Report.Covered.Faults = map[experiment.FaultKind]int{"kill": 3}
-		r.Runs[1].Picture.FirstGrants = []int64{900, -1}
 		r.Runs[1].Report.Covered.Faults = map[experiment.FaultKind]int{"kill": 1, "wipe": 1}
 		r.Runs[1].Report.Verdicts[0].MustBreak, r.Runs[1].Report.Verdicts[0].Total = true, 6
 	})})
 	testkit.Must(t, err)
-	for page, wanted := range map[string][]string{
-		chaosReadmeFile: {"`make chaos CHAOS_FOR=22s SEED=7` at commit `abc1234`", "under 2 kinds of fault", "| 1,999 of 2,000 |"},
-		chaosDetailsFile: {
-			"| `kill` | 1,000 | 0 | 5 ms | 12 ms | – | 2.01 s |",
-			"| `kill-wiped` | 1,000 | 6 | 5 ms | 12 ms | – | no grant |",
-		},
+	page := strings.ReplaceAll(files[chaosReadmeFile], "\u00a0", " ")
+	for _, want := range []string{
+		"`make chaos CHAOS_FOR=22s SEED=7` at commit `abc1234`",
+		"under 2 kinds of fault",
+		"except in the 1 scenario that",
+		"| 1,999 of 2,000 |",
+		"| 12 ms to 12 ms |",
 	} {
-		for _, want := range wanted {
-			if !strings.Contains(strings.ReplaceAll(files[page], "\u00a0", " "), want) {
-				t.Errorf("%s lacks %q", page, want)
-			}
+		if !strings.Contains(page, want) {
+			t.Errorf("%s lacks %q", chaosReadmeFile, want)
 		}
 	}
 }

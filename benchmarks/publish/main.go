@@ -38,13 +38,12 @@ const (
 	restartFile  = "benchmarks/publish/data/restart.json"
 	failoverFile = "benchmarks/publish/data/failover.json"
 
-	summaryFile      = "docs/benchmarks.md"
-	tablesFile       = "docs/design/benchmarks.md"
-	readmeFile       = "README.md"
-	suiteReadmeFile  = "benchmarks/README.md"
-	chaosReadmeFile  = "chaos/README.md"
-	chaosDetailsFile = "chaos/development.md"
-	plotsFolder      = "docs/plots"
+	summaryFile     = "docs/benchmarks.md"
+	tablesFile      = "docs/design/benchmarks.md"
+	readmeFile      = "README.md"
+	suiteReadmeFile = "benchmarks/README.md"
+	chaosReadmeFile = "chaos/README.md"
+	plotsFolder     = "docs/plots"
 )
 
 // runs names the files with new results. For a command without a file, the stored figures are used.
@@ -168,7 +167,6 @@ func (o *output) addChaos(root, results string) error {
 		return err
 	}
 	o.addRegions(chaosReadmeFile, map[string]string{"chaos": f.summary()})
-	o.addRegions(chaosDetailsFile, map[string]string{"chaos": f.byScenario()})
 	o.files[chaosFile], err = encode(f)
 	return err
 }
