@@ -104,7 +104,7 @@ type AcquiredEvent struct {
 	Shared bool
 	// Time is when the lease began.
 	Time time.Time
-	// LeaseID is the same in all events of one lease, and differs from that of every other lease in this process.
+	// LeaseID is the same in all events of one lease, and different from that of every other lease in this process.
 	LeaseID uint64
 }
 
@@ -124,7 +124,7 @@ type ResumedEvent struct {
 	NewToken bool
 	// Time is when the lease began in this Locker.
 	Time time.Time
-	// LeaseID is the same in all events of one lease, and differs from that of every other lease in this process.
+	// LeaseID is the same in all events of one lease, and different from that of every other lease in this process.
 	LeaseID uint64
 }
 
@@ -172,7 +172,7 @@ type RenewedEvent struct {
 	Validity time.Duration
 	// Time is when the lease was extended. Slow hooks can delay the call of Renewed beyond that time.
 	Time time.Time
-	// LeaseID is the same in all events of one lease, and differs from that of every other lease in this process.
+	// LeaseID is the same in all events of one lease, and different from that of every other lease in this process.
 	LeaseID uint64
 	// Shared means that the lease is a reader's; see [WithShared].
 	Shared bool
@@ -190,7 +190,7 @@ type JeopardyEvent struct {
 	Err error
 	// Time is when the problem was noticed. Slow hooks can delay the call of Jeopardy beyond that time.
 	Time time.Time
-	// LeaseID is the same in all events of one lease, and differs from that of every other lease in this process.
+	// LeaseID is the same in all events of one lease, and different from that of every other lease in this process.
 	LeaseID uint64
 }
 
@@ -206,7 +206,7 @@ type LostEvent struct {
 	Err error
 	// Time is when the loss was noticed. Slow hooks can delay the call of Lost beyond that time.
 	Time time.Time
-	// LeaseID is the same in all events of one lease, and differs from that of every other lease in this process.
+	// LeaseID is the same in all events of one lease, and different from that of every other lease in this process.
 	LeaseID uint64
 	// Shared means that the lease is a reader's; see [WithShared].
 	Shared bool
@@ -229,7 +229,7 @@ type ReleasedEvent struct {
 	Err error
 	// Time is when the lease ended, which is before the release was sent to the nodes.
 	Time time.Time
-	// LeaseID is the same in all events of one lease, and differs from that of every other lease in this process.
+	// LeaseID is the same in all events of one lease, and different from that of every other lease in this process.
 	LeaseID uint64
 	// Shared means that the lease is a reader's; see [WithShared].
 	Shared bool

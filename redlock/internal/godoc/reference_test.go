@@ -118,7 +118,7 @@ func (p *referencePage) required(name, comment string) string {
 // the row already has it.
 func (p *referencePage) meaning(name, comment string) string {
 	text := p.pkg.inline(p.required(name, comment))
-	for _, opening := range []string{name + " is ", name + " "} {
+	for _, opening := range []string{name + " is ", name + " means that ", name + " "} {
 		if rest, found := strings.CutPrefix(text, opening); found {
 			return strings.ToUpper(rest[:1]) + rest[1:]
 		}
