@@ -1,6 +1,7 @@
 package pipe
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,18 +18,10 @@ var errSilent = errors.New("the server has been silent for too long")
 func (p *Pipe) onTimer() {
 	now := time.Now()
 	p.mu.Lock()
+	due := cmp.Or(p.timerAt, now)
 	p.timerAt = time.Time{}
 	late := p.takeLate(now)
-	silence, silent := p.silence(now)
-	if silent != nil && silence < maxSilence {
-		next := silent.patience()
-		if silence >= next {
-			p.open(now)
-			next = maxSilence
-		}
-		p.wakeBy(now.Add(next-silence), now)
-		silent = nil
-	}
+	silent := p.checkSilence(now, now.Sub(due))
 	p.openSuccessor(now)
 	p.checkConnection(now)
 	p.pruneLanes(now)
@@ -39,6 +32,26 @@ func (p *Pipe) onTimer() {
 	if silent != nil {
 		p.drop(silent, errSilent)
 	}
+}
+
+// checkSilence opens a second connection if a reply has been pending for too long, and sets the timer for the next check. It returns
+// the connection to drop if one has been silent for maxSilence. overslept is how late the timer has fired. The caller holds mu.
+func (p *Pipe) checkSilence(now time.Time, overslept time.Duration) (dead *link) {
+	switch silence, l := p.silence(now); {
+	case l == nil:
+	case silence >= maxSilence:
+		return l
+	case silence < l.patience():
+		p.wakeBy(now.Add(l.patience()-silence), now)
+	case overslept > recently:
+		// This process has stalled, perhaps before it wrote the batch or after it read the reply. A second connection could open
+		// before that goroutine continues, and would replace a healthy connection.
+		p.wakeBy(now.Add(recently), now)
+	default:
+		p.open(now)
+		p.wakeBy(now.Add(maxSilence-silence), now)
+	}
+	return nil
 }
 
 // takeLate fails and returns the requests whose deadline has passed. The caller holds mu.

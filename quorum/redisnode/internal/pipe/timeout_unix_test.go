@@ -43,6 +43,31 @@ func TestSilence_ServerIsNotUnresponsiveWhileItsReplyWaitsInSocket(t *testing.T)
 	}
 }
 
+// A process can stall after it has taken a batch and before it has written it. That is no silence of the server, so the pipe checks
+// again soon, and does not yet look for another connection.
+func TestSilence_IsCheckedAgainAfterStallOfThisProcess(t *testing.T) {
+	t.Parallel()
+	const silence = suspectAfter + 2*recently
+	tests := map[string]struct{ overslept, nextCheck time.Duration }{
+		"the timer is on time": {0, maxSilence - silence},
+		"the timer is late":    {2 * recently, recently},
+	}
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
+			now := time.Now()
+			node := &Pipe{link: &link{}, writing: true, timer: time.NewTimer(time.Hour)}
+			node.opening.goroutines.Store(maxAttemptGoroutines) // keeps the node from dialing
+			node.box.send(&batch{}, now.Add(-silence))
+			if dead := node.checkSilence(now, tc.overslept); dead != nil {
+				t.Error("the connection is dropped, want it kept")
+			}
+			if got := node.timerAt.Sub(now); got != tc.nextCheck {
+				t.Errorf("the next check is in %v, want %v", got, tc.nextCheck)
+			}
+		})
+	}
+}
+
 // A request whose deadline has passed gets extra time while unread replies are waiting in the socket, because one of them
 // may be its reply. Once all replies are read and the request is still unanswered, the request soon times out.
 func TestTimeout_IsExtendedOnlyWhileRepliesAreUnread(t *testing.T) {
