@@ -1,6 +1,7 @@
 package redlock_test
 
 import (
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -60,17 +61,22 @@ func TestRenewal_SurvivesLostReplyOfOnlyNode(t *testing.T) {
 	})
 }
 
-// A large allowance for drift leaves less than a node timeout between a renewal and the expiry. That must not look like a clock
-// that has run ahead, or the lease would be renewed without a pause.
-func TestRenewal_KeepsItsPaceOnOnlyNodeWithLargeDrift(t *testing.T) {
+// A large allowance for drift leaves less than the only node's timeout between a renewal and the expiry. A healthy node replies much
+// sooner, so a small step of its clock must not put the lease in jeopardy.
+func TestRenewal_ToleratesSmallClockStepOnOnlyNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFleet(t, 1)
-		f.nodes[0].Delay(0, time.Millisecond)
-		l := f.locker(redlock.WithTTL(3*time.Second), redlock.WithDrift(0.45, 0))
-		mustTry(t, l, "job")
-		sleep(10 * time.Second)
-		if renewed := l.Stats().Renewed; renewed > 11 {
-			t.Errorf("%d renewals in 10 s, want one a second", renewed)
+		events := &eventLog{}
+		l := f.locker(redlock.WithTTL(3*time.Second), redlock.WithDrift(0.45, 0), redlock.WithHooks(events.hooks()))
+		lease := mustTry(t, l, "job")
+		validity := lease.Remaining()
+		f.nodes[0].StepClock(400 * time.Millisecond)
+		sleep(900 * time.Millisecond) // the first regular renewal is due after a second
+		if lease.Remaining() >= validity-900*time.Millisecond {
+			t.Errorf("%v of %v is left after 900 ms, want less because of the step", lease.Remaining(), validity)
+		}
+		if got := events.take(); slices.Contains(got, "jeopardy job") || slices.Contains(got, "renewed job") {
+			t.Errorf("events %q, want neither a jeopardy nor an early renewal", got)
 		}
 	})
 }
