@@ -60,6 +60,11 @@ func TestLostReply_OutcomeIsResentWithoutRerunningTask(t *testing.T) {
 				proxy, through, plain := behindProxy(t)
 				var l journal
 				id := publish(t, plain, "p")
+				defer func() {
+					if t.Failed() {
+						t.Logf("log %q\nfaults %v\nstream %+v", l.all(), proxy.Events(), plain.XInfoStreamFull(t.Context(), tasksKey, 0))
+					}
+				}()
 				start(t, through, func(_ context.Context, task taskqueue.Task[string]) error {
 					l.add("run %d", task.Retries)
 					if task.Retries > 0 {
