@@ -31,9 +31,10 @@ type decision struct {
 	gaveUp bool
 
 	mu sync.Mutex
-	// replies counts the votes that are not failures, and received counts those of them that came from a node.
+	// replies counts the votes that are not failures. received leaves out those of nodes in quarantine, which cannot be part of a
+	// quorum, and those that were derived from the claim's state without a request.
 	replies, received int32
-	// hasEarlierVotes is true if a node's reply to an earlier round has been counted.
+	// hasEarlierVotes is true if the home's reply to the first round of acquireHomeFirst has been counted.
 	hasEarlierVotes bool
 	// quorumAfter is how long a quorum of the nodes took to reply, if that left the outcome open. Otherwise it is 0.
 	quorumAfter time.Duration
@@ -52,7 +53,7 @@ type vote struct {
 	answer Answer
 	// wasSent is true if the vote is the result of a request, and false if it was derived from what the claim already knew.
 	wasSent bool
-	// isEarlier is true if the vote is the result of an earlier round's request. wasSent is then false.
+	// isEarlier is true if the vote is the home's reply to the first round of acquireHomeFirst. wasSent is then false.
 	isEarlier bool
 }
 
@@ -100,11 +101,11 @@ func (d *decision) noteOpen(v vote) {
 	if v.answer.Answered() {
 		d.replies++
 		d.hasEarlierVotes = d.hasEarlierVotes || v.isEarlier
-		if v.wasSent || v.isEarlier {
+		if (v.wasSent || v.isEarlier) && v.answer.Verdict != Quarantined {
 			d.received++
-		}
-		if v.wasSent && int(d.received) == d.engine.need {
-			d.quorumAfter = d.engine.clock.Now().Sub(d.started)
+			if v.wasSent && int(d.received) == d.engine.need {
+				d.quorumAfter = d.engine.clock.Now().Sub(d.started)
+			}
 		}
 	}
 	if size := len(d.engine.peers); int(d.replies) >= Majority(size) && size <= maxTracked {

@@ -16,11 +16,11 @@ import (
 
 // ranked returns an engine and its three nodes, sorted by their rank for the key "job". The first node is the key's home
 // node, which waiters try before the others.
-func ranked(t *testing.T) (*quorum.Engine, []*memnode.Node) {
+func ranked(t *testing.T, configure ...func(*quorum.Config)) (*quorum.Engine, []*memnode.Node) {
 	t.Helper()
 	clk := clock.Process()
 	nodes := memnode.Cluster(3, clk)
-	e := newEngine(t, nodes, clk)
+	e := newEngine(t, nodes, clk, configure...)
 	byRank := make([]*memnode.Node, 3)
 	for i, node := range nodes {
 		byRank[e.Rank("job", i)] = node.(*memnode.Node)

@@ -3,6 +3,7 @@ package quorum_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"math"
 	"strconv"
 	"sync/atomic"
@@ -190,4 +191,39 @@ func TestLatency_IsThatOfQuorumAlthoughOneNodeIsNear(t *testing.T) {
 			t.Errorf("the latency is %v, want about %v", got, far)
 		}
 	})
+}
+
+// Two nodes are near, but one of them cannot vote. Every quorum then needs the distant node.
+func TestLatency_IgnoresNearNodeThatCannotVote(t *testing.T) {
+	const far = 60 * ms
+	faults := map[string]func(*memnode.Node){
+		"down":          func(n *memnode.Node) { n.Kill(true) },
+		"rejecting":     func(n *memnode.Node) { n.Refuse(&quorum.NodeError{Code: "LOADING", Err: errors.New("LOADING")}) },
+		"in quarantine": func(n *memnode.Node) { n.Kill(false); n.Restart() },
+	}
+	for _, homeFirst := range []bool{false, true} {
+		t.Run(fmt.Sprint("HomeFirst ", homeFirst), func(t *testing.T) {
+			inBubbles(t, faults, func(t *testing.T, fault func(*memnode.Node)) {
+				e, nodes := ranked(t, func(c *quorum.Config) {
+					c.Guard = &quorum.GuardRules{Guard: &quorum.Guard{MaxTTL: time.Hour, Size: 3}}
+				})
+				testkit.Must(t, e.Bootstrap(t.Context(), false))
+				for rank, roundTrip := range []time.Duration{far, ms, ms} {
+					nodes[rank].Delay(roundTrip/2, roundTrip/2)
+				}
+				fault(nodes[2])
+				asked := terms
+				for i := range 30 {
+					asked.HomeFirst = homeFirst && i >= 20 // by then the distant node is the home again
+					claim, err := e.Acquire(t.Context(), "job", strconv.Itoa(i), asked)
+					testkit.Must(t, err)
+					testkit.Must(t, claim.Release(t.Context(), 0))
+					if got := e.Latency(); i >= 20 && got < far*3/4 {
+						t.Fatalf("after %d locks the latency is %v, want about %v", i+1, got, far)
+					}
+					time.Sleep(sec)
+				}
+			})
+		})
+	}
 }

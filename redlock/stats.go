@@ -42,7 +42,7 @@ type Stats struct {
 	Renewed, RenewalsFailed uint64
 	// Released counts leases that were released or detached. Lost counts leases that were lost before a release.
 	Released, Lost uint64
-	// Latency is the smoothed time that the nodes take to decide a request. It is 0 before the first request.
+	// Latency is the smoothed time that a quorum of the nodes takes to reply. It is 0 before the first request.
 	Latency time.Duration
 	// Available reports whether a free lock can be acquired, as far as the Locker knows: a majority of the nodes has the
 	// condition [NodeGranting]. Unlike [Locker.Ready], it does not ask the nodes; see [NodeCondition] for what it can miss.

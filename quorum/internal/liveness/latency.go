@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// A Latency estimates how long the nodes take to decide an operation. Concurrent updates may overwrite each other, which is
+// A Latency estimates how long a quorum of the nodes takes to reply. Concurrent updates may overwrite each other, which is
 // harmless: the estimates only tune waiting times. The zero value knows no latency yet.
 type Latency struct {
 	// smoothed is the moving average of the duration of a round, in nanoseconds.
@@ -17,7 +17,7 @@ type Latency struct {
 // Smoothed returns the moving average, or 0 before the first round.
 func (l *Latency) Smoothed() time.Duration { return time.Duration(l.smoothed.Load()) }
 
-// Observe adds the duration of a round that a reply has decided. The first round includes connection setup, so the second round
+// Observe adds how long a quorum took to reply in a round. The first round includes connection setup, so the second round
 // overwrites the first one's latency.
 func (l *Latency) Observe(round time.Duration) {
 	took, old, rtt := int64(round), l.smoothed.Load(), l.rtt.Load()

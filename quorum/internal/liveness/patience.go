@@ -18,7 +18,8 @@ const (
 	ReplyNotNeeded Patience = -1
 	// UntilOverdue is for a caller that blocks other clients while it waits. It gives up as soon as the node is slower than usual, or
 	// slower than the other nodes by the hedge delay. Without the second rule, a node that is always late would never be overdue.
-	// It does not wait at all for a node whose latest replies took longer than the hedge delay.
+	// The caller does not wait for a node whose last two replies each took longer than the hedge delay, unless this process is behind
+	// in reading replies.
 	UntilOverdue Patience = 0
 	// UntilStalled is for a caller that can report that it does not know the result.
 	UntilStalled = Patience(stallTime)
@@ -49,7 +50,7 @@ func (n *Node) PatienceLeft(now clock.Instant, limit Patience, waited, hedge tim
 		return 0
 	}
 	left := max(time.Duration(limit), 2*roundTrip) + hedge - length
-	if limit == UntilOverdue { // a split vote blocks other clients, so it cannot afford that chance
+	if limit == UntilOverdue { // the caller blocks other clients, so it waits at most the hedge delay
 		left = min(left, hedge-waited)
 	} else {
 		left = max(left, 2*roundTrip+chance-waited)
