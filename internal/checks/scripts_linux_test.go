@@ -99,7 +99,7 @@ func TestCI_RunsChosenStepsAndFailsIfAnyFails(t *testing.T) {
 		prints  string
 	}{
 		"all steps":                  {ran: allTargets, prints: `(?m)^test-long +passed +\d+$`},
-		"some steps":                 {steps: []string{"lint", "test-race"}, ran: []string{"test-race", "lint"}, prints: "#### make test-race"},
+		"some steps":                 {steps: []string{"lint", "test-race"}, ran: []string{"test-race", "lint"}, prints: "#### make test-race STALL="},
 		"an unknown step":            {steps: []string{"test", "tset"}, code: 2, prints: `unknown step "tset": want any of test test-race test-long`},
 		"the first step fails":       {targets: map[string]string{"test": "exit 2"}, code: 1, ran: allTargets, prints: "test +FAILED"},
 		"the last step fails":        {targets: map[string]string{"lint": "exit 2"}, code: 1, ran: allTargets, prints: "lint +FAILED"},
