@@ -69,3 +69,26 @@ func TestNode_PatienceLeft(t *testing.T) {
 		}
 	}
 }
+
+// Each reply took 100 ms, and the hedge delay is 20 ms.
+func TestNode_SplitVoteDoesNotWaitForSteadilySlowNode(t *testing.T) {
+	const hedge = 20 * time.Millisecond
+	for name, tc := range map[string]struct {
+		replies int
+		behind  bool
+		want    time.Duration
+	}{
+		"one late reply":                  {1, false, hedge},
+		"two late replies":                {2, false, 0},
+		"this process has read them late": {2, true, hedge},
+	} {
+		n := Node{Behind: func() bool { return tc.behind }}
+		for i := range tc.replies {
+			n.Begin(ms(100*i), false, false)
+			n.End(ms(100*i), ms(100*i+100), true, nil)
+		}
+		if got := n.PatienceLeft(ms(200), UntilOverdue, 0, hedge); got != tc.want {
+			t.Errorf("%s: %v left, want %v", name, got, tc.want)
+		}
+	}
+}
