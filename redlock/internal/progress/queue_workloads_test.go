@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -104,6 +106,15 @@ var queueHarms = harms{
 		return func() { emptied(w, node, victims) }
 	},
 	"index-lost": func(w *world, _ int, _ []*client) func() {
-		return func() { w.streams.mini.Del("tq:{q}:turns") }
+		return func() {
+			// The loss matters only to a task that waits for its ordering key, which has a negative score.
+			for range 100 {
+				if tasks, _ := w.streams.mini.SortedSet("tq:{q}:delayed"); len(tasks) > 0 && slices.Min(slices.Collect(maps.Values(tasks))) < 0 {
+					break
+				}
+				time.Sleep(50 * ms)
+			}
+			w.streams.mini.Del("tq:{q}:turns")
+		}
 	},
 }
