@@ -273,6 +273,7 @@ func TestFailedTest_FindsNameInOutput(t *testing.T) {
 		"a test fails":      {"--- FAIL: TestA (0.00s)\n    --- FAIL: TestA/b\nFAIL\n", "TestA"},
 		"a test hangs":      {"panic: test timed out after 1s\n\trunning tests:\n\t\tTestB (1s)\n", "TestB"},
 		"a test panics":     {"panic: oops\ngoroutine 1", "(a test panicked)"},
+		"a test crashes":    {"fatal error: fault\ngoroutine 1", "(a test panicked)"},
 		"it does not build": {"# pkg\n./a.go:1: undefined: x\nFAIL pkg [build failed]\n", ""},
 	}
 	for name, tc := range tests {

@@ -170,7 +170,7 @@ func failedTest(out string) string {
 		}
 		return "(a test hung)"
 	}
-	if strings.Contains(out, "panic: ") && !strings.Contains(out, "[build failed]") {
+	if (strings.Contains(out, "panic: ") || strings.Contains(out, "fatal error: ")) && !strings.Contains(out, "[build failed]") {
 		return "(a test panicked)"
 	}
 	return ""
