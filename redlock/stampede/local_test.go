@@ -509,6 +509,8 @@ func TestLocal_KeepsNoValueWithTheTTLOfAnother(t *testing.T) {
 			hook.next.Store(new(func() { testkit.Must(t, silent.Put(t.Context(), "k", "new", 0)) }))
 			read(c)
 			c.clock.Suspend(localAge / 2)
+			testkit.Must(t, silent.Put(t.Context(), "other", "v", 0))
+			c.awaitCopy("other", "v") // after a suspension, no copy is served until the Cache has caught up
 			c.want("k", "new")
 		})
 	}

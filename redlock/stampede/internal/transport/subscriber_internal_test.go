@@ -226,6 +226,27 @@ func TestSubscriber_KeepsItsConnectionWithoutPermissionToUnsubscribe(t *testing.
 	})
 }
 
+// A subscriptionState is a watcher that records whether its channel is subscribed.
+type subscriptionState struct{ atomic.Bool }
+
+func (s *subscriptionState) Subscribed()   { s.Store(true) }
+func (s *subscriptionState) Unsubscribed() { s.Store(false) }
+func (*subscriptionState) Changed(uint64)  {}
+
+// The watcher must learn of the loss itself, and not only of the next subscription, which may never come.
+func TestSubscriber_TellsWatcherOfLostConnection(t *testing.T) {
+	t.Parallel()
+	server := quorumtest.RedisServer(t)
+	client := redis.NewClient(&redis.Options{Addr: server.Addr()})
+	t.Cleanup(func() { client.Close() })
+	s, subscribed := NewSubscriber(client, clock.Process(), new(Sequence)), new(subscriptionState)
+	defer s.Close()
+	s.Watch("a", subscribed)
+	testkit.Eventually(t, "the subscription is confirmed", subscribed.Load)
+	testkit.Must(t, server.Kill())
+	testkit.Eventually(t, "the loss is reported", func() bool { return !subscribed.Load() })
+}
+
 // A racingReader is a watcher that takes the moment of a read that ends just before a notification reaches the local tier.
 type racingReader struct {
 	sequence *Sequence
