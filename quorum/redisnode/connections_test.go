@@ -100,7 +100,11 @@ func (n *relayedNode) within(limit time.Duration, what string, f func()) {
 // Every kind of connection that a Dialer may return meets every event.
 func TestConnections_EveryKindSurvivesEveryEvent(t *testing.T) {
 	// Not parallel: the cells would take the CPU time of tests that are sensitive to it.
-	var cells sync.WaitGroup // the cells mostly sleep, so run more of them at once than t.Parallel would
+	//
+	// The cells mostly sleep, so more of them run at once than t.Parallel would allow. But their servers interpret Lua in this process,
+	// and on a busy machine, too many cells starve each other until their connections count as silent.
+	var cells sync.WaitGroup
+	slots := make(chan struct{}, 12)
 	for event, test := range map[string]func(*relayedNode){
 		"idle close":                     idleClose,
 		"restart":                        restart,
@@ -112,7 +116,11 @@ func TestConnections_EveryKindSurvivesEveryEvent(t *testing.T) {
 		"subscription on a stuck server": subscriptionOnStuckServer,
 	} {
 		for _, kind := range conntest.Kinds() {
-			cells.Go(func() { kind.Run(t, event, func(t *testing.T) { test(openRelayed(t, kind)) }) })
+			slots <- struct{}{}
+			cells.Go(func() {
+				defer func() { <-slots }()
+				kind.Run(t, event, func(t *testing.T) { test(openRelayed(t, kind)) })
+			})
 		}
 	}
 	cells.Wait()
