@@ -1,6 +1,7 @@
 package fakeredis_test
 
 import (
+	"fmt"
 	"math/rand/v2"
 	"net"
 	"slices"
@@ -148,10 +149,7 @@ func (d *serverPair) sameVerdicts(a, b value) bool {
 	}
 	for i := 2; i < len(a.list); i++ {
 		x, y := a.list[i], b.list[i]
-		if len(x.list) == 3 && len(y.list) == 3 && x.list[1].String() == y.list[1].String() && x.list[2].String() == y.list[2].String() {
-			x, y = x.list[0], y.list[0]
-		}
-		if len(x.list) == 2 && len(y.list) == 2 && x.list[1].String() == y.list[1].String() {
+		if len(x.list) > 1 && len(y.list) > 1 && fmt.Sprint(x.list[1:]) == fmt.Sprint(y.list[1:]) { // a TTL, and exact details
 			x, y = x.list[0], y.list[0]
 		}
 		if !near(x, y, 5000) && (x.kind != '-' || y.kind != '-' || !d.sameError(x.text, y.text)) {
