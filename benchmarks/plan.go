@@ -143,7 +143,7 @@ func PublishedPlan() Plan {
 	p := FullPlan()
 	p.Name, p.Rounds = "published", 3
 	p.Scenarios = []string{
-		"load", "network", "usage", "capacity", "sick", "hand-off", "held",
+		"load", "network", "usage", "capacity", "sick", "hand-off", "slow-hand-off", "held",
 		"cache-hits", "cache-local", "cache-herds", "queue-drain", "queue-paced", "queue-killed", "leader-failover",
 	}
 	p.Load.Nodes, p.Load.Rounds = []int{1, 5}, 7
