@@ -137,10 +137,13 @@ test-all: ## test: run every test of every module in its long form, with the rac
 	$(ENSURE) redis databases clients history docker compose
 	scripts/report-skips "All passed." $(EACH) $(GO_TEST) -parallel $(PROCESSORS) -skip '^TestProveSuites' ./...
 
+# The targets failover, model, upgrade and suites run these packages at full size.
+PROVED_ELSEWHERE := /(chaos/failover|termmodel|tokenmodel|checks/upgrade|peers/suites)$$
+
 .PHONY: prove
-prove: ## verify: run the tests behind the published claims at full size
-	$(ENSURE) redis docker browser prometheus
-	REDLOCK_PROVE=1 $(EACH) go test -count=1 -v -timeout 4h -p 1 -run '^TestProve' ./...
+prove: ## verify: run the tests behind the published claims at full size, unless another target does
+	$(ENSURE) redis databases clients docker browser prometheus
+	REDLOCK_PROVE=1 go test -count=1 -v -timeout 4h -p 1 -run '^TestProve' $$(go list work | grep -Ev '$(PROVED_ELSEWHERE)')
 
 # Packages that only simulate: one goroutine at a time does all of it, so the race detector would find nothing, in minutes.
 SIMULATORS := ./quorum/termmodel ./quorum/tokenmodel ./quorum/quorumtest ./internal/sim/fakeredis
