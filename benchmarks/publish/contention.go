@@ -18,8 +18,11 @@ func contending(nodes int) []subject {
 	return []subject{ourLock, redsync, failFast}
 }
 
-func rivalsKey(nodes int, rivals lock.Rivals) string {
-	return contentionKey(nodes, rivals.Processes, rivals.Callers, measure.Milliseconds(rivals.Think))
+// slowHandOffNodes is the number of servers in the scenario slow-hand-off.
+const slowHandOffNodes = 3
+
+func rivalsKey(scenario string, nodes int, rivals lock.Rivals) string {
+	return contentionKey(scenario, nodes, rivals.Processes, rivals.Callers, measure.Milliseconds(rivals.Think))
 }
 
 func describeRivals(rivals lock.Rivals) string {
@@ -36,22 +39,27 @@ func (r *report) contention() string {
 			"of %s of %s. The plot pools the calls of all rounds, so its p99 differs where the rounds vary. "+
 			"A wait is cut off when its round ends, so a longest wait of %[3]s means that a caller waited for the whole round.",
 			duration(plan.Hold), count(r.Plan.Rounds, "round"), duration(plan.For)) +
-		r.contentionTable(1) + r.contentionTable(plan.Nodes)
+		r.contentionTable(handOff, 1, plan.Rivals) + r.contentionTable(handOff, plan.Nodes, plan.Rivals) +
+		r.contentionTable(slowHandOff, slowHandOffNodes, plan.Rivals[:min(len(plan.Rivals), 1)])
 }
 
-func (r *report) contentionTable(nodes int) string {
-	rivals, subjects := r.Plan.HandOff.Rivals, contending(nodes)
+func (r *report) contentionTable(scenario string, nodes int, rivals []lock.Rivals) string {
+	subjects := contending(nodes)
+	keyOf := func(one lock.Rivals) string { return rivalsKey(scenario, nodes, one) }
 	rows := func(title, quantity string, u unit) []row {
 		return measure.Mapped(rivals, func(one lock.Rivals) row {
-			return row{title + ", " + describeRivals(one), key(rivalsKey(nodes, one), quantity), u}
+			return row{title + ", " + describeRivals(one), key(keyOf(one), quantity), u}
 		})
 	}
 	title := "Contended lock on " + count(nodes, "server")
+	if scenario == slowHandOff {
+		title += ", of which one replies " + duration(lock.SlowBy) + " late"
+	}
 	return r.table(comparison{
 		topic: title, anchor: "one-contended-lock", header: title, subjects: subjects,
 		rows:      append(rows("Mean wait", "mean wait", latency), rows("p99 wait", "p99 wait", latency)...),
 		uncounted: append(rows("Longest wait", "longest wait", latency), rows("Acquisitions per second", "per second", rate)...),
-	}) + r.failures(measure.Mapped(rivals, func(one lock.Rivals) string { return rivalsKey(nodes, one) }), subjects)
+	}) + r.failures(measure.Mapped(rivals, keyOf), subjects)
 }
 
 // plottedRivals returns the callers that never pause, since they favor a lock that lets the previous holder win again.
@@ -62,7 +70,7 @@ func (r *report) plottedRivals() lock.Rivals {
 // contentionPlot shows one server, which every lock supports.
 func (r *report) contentionPlot() plot.Sheet {
 	plan, rivals := r.Plan.HandOff, r.plottedRivals()
-	k, subjects := rivalsKey(1, rivals), contending(1)
+	k, subjects := rivalsKey(handOff, 1, rivals), contending(1)
 	waits := plot.Chart{
 		Title: "Wait for the lock (lower is better)",
 		X:     plot.Axis{Label: "percentile of all calls", Scale: plot.Nines, Format: func(q float64) string { return "p" + number(100*q) }},
@@ -93,7 +101,7 @@ func (r *report) contentionPlot() plot.Sheet {
 // plottedP99 returns the point at p99 of a subject's curve in the plot. The curve pools the calls of all rounds, so this value can
 // be far from the median of the rounds' p99, which the tables show.
 func (r *report) plottedP99(s subject) float64 {
-	curve, at := r.of(key(rivalsKey(1, r.plottedRivals()), "wait by quantile"), s), slices.Index(waitQuantiles, 0.99)
+	curve, at := r.of(key(rivalsKey(handOff, 1, r.plottedRivals()), "wait by quantile"), s), slices.Index(waitQuantiles, 0.99)
 	if at >= len(curve) {
 		return 0 // the run lacks the curve, which err reports
 	}

@@ -79,7 +79,8 @@ func extract(r *benchmarks.Results) (*figures, error) {
 	e.workloads(r.Usage, usageKey)
 	e.workloads(r.Capacity, capacityKey)
 	e.faults(r.Sick, r.Plan.Sick)
-	e.contention(r.HandOff)
+	e.contention(handOff, r.HandOff)
+	e.contention(slowHandOff, r.SlowHandOff)
 	e.held(r.Held)
 	e.caches(r.Cache)
 	e.queues(r.Queue)
@@ -168,17 +169,23 @@ func (e *extraction) faults(runs []lock.SickRun, plan lock.SickPlan) {
 	}
 }
 
-func contentionKey(nodes, processes, callers int, pauseMillis float64) string {
-	return fmt.Sprintf("hand-off/%d servers/%d processes/%d callers/%g ms pause", nodes, processes, max(callers, 1), pauseMillis)
+// The scenarios that measure a contended lock.
+const (
+	handOff     = "hand-off"
+	slowHandOff = "slow-hand-off"
+)
+
+func contentionKey(scenario string, nodes, processes, callers int, pauseMillis float64) string {
+	return fmt.Sprintf("%s/%d servers/%d processes/%d callers/%g ms pause", scenario, nodes, processes, max(callers, 1), pauseMillis)
 }
 
 // waitQuantiles are the points of a curve of waiting times. They are a subset of measure.Grid.
 var waitQuantiles = []float64{0.25, 0.5, 0.75, 0.9, 0.95, 0.98, 0.99, 0.995, 0.999}
 
-func (e *extraction) contention(runs []lock.HandOffRun) {
+func (e *extraction) contention(scenario string, runs []lock.HandOffRun) {
 	holds := func(r lock.HandOffRound) int { return measure.Sum(r.Holds, func(n int) int { return n }) }
 	for _, run := range runs {
-		workload := contentionKey(run.Nodes, run.Processes, run.Callers, run.Think)
+		workload := contentionKey(scenario, run.Nodes, run.Processes, run.Callers, run.Think)
 		k := func(quantity string) string { return key(workload, quantity, run.Subject) }
 		putRounds(e, k("per second"), run.Rounds, func(r lock.HandOffRound) float64 { return float64(holds(r)) / r.Seconds })
 		putRounds(e, k("mean wait"), run.Rounds, func(r lock.HandOffRound) measure.Micros { return r.WaitMean })

@@ -119,6 +119,10 @@ func TestGenerate_RejectsFailedOrIncompleteRuns(t *testing.T) {
 		"two leaders acted at once":                   func(r *benchmarks.Results) { r.Leader.Failovers[0].Rounds[0].Admitted = 1 },
 		"the run is incomplete":                       func(*benchmarks.Results) {}, // it has three servers, not five
 		"-plan tiny -only cache-herds,cache-hits,":    func(r *benchmarks.Results) { *r = benchmarks.Results{Grid: r.Grid, Plan: r.Plan} },
+		"slow-hand-off/3 servers/2 processes/1 callers/2 ms pause/redlock: two callers held": func(r *benchmarks.Results) {
+			r.HandOff, r.SlowHandOff = nil, r.HandOff
+			r.SlowHandOff[0].Rounds[0].Overlaps = 1
+		},
 		"it lacks": func(r *benchmarks.Results) { *r = benchmarks.Results{Grid: r.Grid} },
 	} {
 		t.Run(want, func(t *testing.T) {
@@ -162,7 +166,7 @@ func TestExtract_KeepsOneValuePerRound(t *testing.T) {
 	f, err := extract(sampleRun(t))
 	testkit.Must(t, err)
 	// The first round has 4 and 5 acquisitions in 0.3 s.
-	if got := f.Series[key(contentionKey(3, 2, 1, 2), "per second", "redlock")]; len(got) != 2 || got[0] != 30 {
+	if got := f.Series[key(contentionKey(handOff, 3, 2, 1, 2), "per second", "redlock")]; len(got) != 2 || got[0] != 30 {
 		t.Errorf("acquisitions per second: %v, want two rounds, the first with 30", got)
 	}
 }

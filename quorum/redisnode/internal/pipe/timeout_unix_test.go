@@ -5,6 +5,7 @@ package pipe
 import (
 	"net"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/quorumlock/quorumlock/quorum/redisnode/internal/conn"
@@ -54,16 +55,18 @@ func TestSilence_IsCheckedAgainAfterStallOfThisProcess(t *testing.T) {
 	}
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
-			now := time.Now()
-			node := &Pipe{link: &link{}, writing: true, timer: time.NewTimer(time.Hour)}
-			node.opening.goroutines.Store(maxAttemptGoroutines) // keeps the node from dialing
-			node.box.send(&batch{}, now.Add(-silence))
-			if dead := node.checkSilence(now, tc.overslept); dead != nil {
-				t.Error("the connection is dropped, want it kept")
-			}
-			if got := node.timerAt.Sub(now); got != tc.nextCheck {
-				t.Errorf("the next check is in %v, want %v", got, tc.nextCheck)
-			}
+			synctest.Test(t, func(t *testing.T) {
+				now := time.Now()
+				node := &Pipe{link: &link{}, writing: true, timer: time.NewTimer(time.Hour), timerAt: now.Add(-tc.overslept)}
+				node.opening.goroutines.Store(maxAttemptGoroutines) // keeps the node from dialing
+				node.box.send(&batch{}, now.Add(-silence))
+				if node.onTimer(); node.link == nil {
+					t.Error("the connection is dropped, want it kept")
+				}
+				if got := node.timerAt.Sub(now); got != tc.nextCheck {
+					t.Errorf("the next check is in %v, want %v", got, tc.nextCheck)
+				}
+			})
 		})
 	}
 }
