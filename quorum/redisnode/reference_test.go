@@ -41,6 +41,22 @@ func TestProveBatchScript_RepliesAndStoresLikeReferenceScript(t *testing.T) {
 	compareScripts(t, 4, last)
 }
 
+// A woken writer has left the wait queue, so only its reservation shows that the fast path must not finish its acquire.
+func TestBatchScript_EndsReservationOfWokenWriterThatAcquires(t *testing.T) {
+	node := open(t, &redis.Options{Addr: quorumtest.RedisServer(t).Addr()})
+	read := quorum.Op{Kind: quorum.Acquire, Key: "job", Value: "reader", TTL: time.Minute, Shared: true}
+	write := quorum.Op{Kind: quorum.Acquire, Key: "job", Value: "writer", TTL: time.Minute, Waiter: &quorum.Waiter{ID: "w", Waited: time.Hour}}
+	release := func(op quorum.Op) quorum.Op {
+		return quorum.Op{Kind: quorum.Release, Key: op.Key, Value: op.Value, Shared: op.Shared, Announce: true}
+	}
+	answers := askAll(t, node, []quorum.Op{read, write, release(read), write, release(write), read})
+	for i, want := range []quorum.Verdict{quorum.Mine, quorum.Other, quorum.Mine, quorum.Mine, quorum.Mine, quorum.Mine} {
+		if got := answers[i].Verdict; got != want {
+			t.Errorf("operation %d has the verdict %v, want %v", i, got, want)
+		}
+	}
+}
+
 // compareScripts sends the same random batches to both scripts, in two databases of one server.
 func compareScripts(t *testing.T, firstSeed, lastSeed uint64) {
 	addr := quorumtest.RedisServer(t).Addr()

@@ -38,10 +38,11 @@ local MAX_BROADCAST = 16
 local waitingFlag
 
 --@section check-for-waiters
--- If the key has a wait queue, the general path has to finish the operation: it updates the queue and notifies waiters.
+-- If the key has a wait queue or a reservation, the general path has to finish the operation: it updates both, and notifies
+-- waiters. until:<key> exists in either case.
 if asRequested and (waiterOption ~= OPTION_OFF or announceOption ~= OPTION_OFF) then
   waitingFlag = waitingFlag or try('EXISTS', WAITING_KEY)
-  asRequested = waitingFlag == 0 or try('EXISTS', SINCE_PREFIX .. key) == 0
+  asRequested = waitingFlag == 0 or try('EXISTS', UNTIL_PREFIX .. key) == 0
 end
 
 --@section general-helpers

@@ -627,7 +627,7 @@ end
 -- waiters.lua: check-for-waiters
 if asRequested and (waiterOption ~= 45 or announceOption ~= 45) then
 waitingFlag = waitingFlag or try('EXISTS', 'redlock:{locks}:waiting')
-asRequested = waitingFlag == 0 or try('EXISTS', 'redlock:{locks}:since:' .. key) == 0
+asRequested = waitingFlag == 0 or try('EXISTS', 'redlock:{locks}:until:' .. key) == 0
 end
 -- dispatch.lua
 end
