@@ -170,7 +170,7 @@ func (p *testbed) idle() bool {
 	return err == nil && groups[0].LastDeliveredID == stream.LastGeneratedID
 }
 
-// awaitIdle waits until no tasks are left. It fails the test if the ledger does not grow for a minute.
+// awaitIdle waits until no tasks are left. It ends the test if the ledger does not grow for a minute, or if the test has failed.
 func (p *testbed) awaitIdle(what string) {
 	p.t.Helper()
 	look := time.NewTicker(5 * time.Millisecond)
@@ -178,6 +178,9 @@ func (p *testbed) awaitIdle(what string) {
 	var last int64
 	for changed := time.Now(); !p.idle(); {
 		<-look.C
+		if p.t.Failed() { // the server may be gone for good, while restarted workers keep adding to the ledger
+			p.t.FailNow()
+		}
 		if now := p.ledger.LLen(p.t.Context(), ledgerKey).Val(); now != last {
 			last, changed = now, time.Now()
 		} else if time.Since(changed) > time.Minute {
