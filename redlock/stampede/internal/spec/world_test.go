@@ -1,6 +1,7 @@
 package spec_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -59,6 +60,8 @@ type world struct {
 	hasHash bool
 	// ownLocks gives each new Locker lock nodes of its own.
 	ownLocks bool
+	// poolSize is the PoolSize of each new client, or 0 for the default.
+	poolSize int
 	// spoiled keeps new caches from decoding any value.
 	spoiled bool
 	// hot is the instance of a row with the field hot, or nil.
@@ -138,6 +141,7 @@ func (w *world) pubsubOptions() *redis.Options {
 func (w *world) connect(o *redis.Options) *redis.Client {
 	o.ReadTimeout, o.DialTimeout, o.ContextTimeoutEnabled = w.timeout, w.timeout, true
 	o.MaxRetries, o.DialerRetries, o.PipelinePoolSize = -1, 1, -1
+	o.PoolSize = cmp.Or(w.poolSize, o.PoolSize)
 	client := redis.NewClient(o)
 	w.t.Cleanup(func() { _ = client.Close() })
 	return client
