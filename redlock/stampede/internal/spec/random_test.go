@@ -44,7 +44,7 @@ func TestProveRandomCalls_NeverGetAnOutdatedOrFalseAnswer(t *testing.T) {
 				t.Parallel()
 				simulate(t, func(w *world) {
 					w.options, w.hasHash = v.options, seed&3 == 3
-					// After PoolSize failed dials in total, go-redis dials only once a second, which would prolong outages beyond recovery.
+					// After PoolSize failed dials in total, go-redis dials only once a second, and an outage would outlast the model's period.
 					w.poolSize = 1000
 					playRandomly(w, v, seed, lasts)
 				})
