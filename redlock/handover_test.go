@@ -75,7 +75,8 @@ func TestHandOver_LocalWaitersDoNotStarveOtherProcesses(t *testing.T) {
 	}
 	tests := map[string]test{
 		"by their number": {2 * time.Millisecond, 10 * time.Second, 9, 0},
-		"by the TTL":      {400 * time.Millisecond, time.Second, 4, 2},
+		"by their time":   {400 * time.Millisecond, 10 * time.Second, 4, 2},
+		"by a short TTL":  {160 * time.Millisecond, 400 * time.Millisecond, 4, 2},
 	}
 	withDelayedFleets(t, tests, func(t *testing.T, f *delayedFleet, tc test) {
 		const calls = 30

@@ -113,7 +113,7 @@ func TestPermits_WaiterGetsAnyReleasedSlot(t *testing.T) {
 	})
 }
 
-// A permit that is handed over within a Locker keeps its slot number.
+// A permit is handed over within a Locker even after a hold of several seconds, and keeps its slot number.
 func TestPermits_HandOverKeepsSlot(t *testing.T) {
 	inBubble(t, func(t *testing.T, f *fleet) {
 		const n = 3
@@ -122,6 +122,7 @@ func TestPermits_HandOverKeepsSlot(t *testing.T) {
 		for range n {
 			leases = append(leases, tryPermit(t, l, redlock.WithPermits(n)))
 		}
+		sleep(2 * time.Second)
 		names := make(map[string]bool)
 		for _, lease := range leases {
 			got := goAcquire(t.Context(), l, "pool", redlock.WithPermits(n))

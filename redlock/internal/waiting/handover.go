@@ -7,8 +7,14 @@ import (
 	"github.com/quorumlock/quorumlock/quorum"
 )
 
-// maxHandOvers is the maximum number of consecutive hand-overs within one Locker while other Lockers wait; see [Streak].
-const maxHandOvers = 8
+const (
+	// maxHandOvers is the maximum number of consecutive hand-overs within one Locker while other Lockers wait; see [Streak].
+	maxHandOvers = 8
+	// maxStreak is how long such hand-overs may go on. A hand-over saves about one round trip, which matters only for short
+	// holds. Long holds would make each streak long, and a notified waiter that another client overtakes has to wait for one
+	// more streak.
+	maxStreak = time.Second
+)
 
 // A Streak records how long a lock has stayed with the calls of one Locker.
 type Streak struct {
@@ -18,9 +24,9 @@ type Streak struct {
 	HandOvers int
 }
 
-// Over reports whether the lock has to go to other waiting Lockers now: after maxHandOvers hand-overs, or after one TTL.
-func (s Streak) Over(now clock.Instant, ttl time.Duration) bool {
-	return s.HandOvers >= maxHandOvers || now.Sub(s.Since) >= ttl
+// Over reports whether the lock has to go to other waiting Lockers now: after maxHandOvers hand-overs, or after limit.
+func (s Streak) Over(now clock.Instant, limit time.Duration) bool {
+	return s.HandOvers >= maxHandOvers || now.Sub(s.Since) >= limit
 }
 
 // Next returns a copy of s that counts one more hand-over.
@@ -32,17 +38,18 @@ func (s Streak) Next() Streak { return Streak{Since: s.Since, HandOvers: s.HandO
 //
 // If the calls accept any one of several locks, as with permits, Successor chooses the first call that has no attempt in
 // flight. It also assumes that other Lockers are waiting, because only a release on the nodes would reveal whether they are.
+// Their streak may last a whole TTL: the first call acquires released locks one at a time, which leaves many of them idle.
 //
 // Successor adds the hand-over to Calls, and the caller must call Calls.Done when the hand-over has finished. Close has to
 // wait for the hand-over even if the successor leaves in the meantime.
 func (q *Queues) Successor(key string, s Streak, ttl time.Duration, othersWait bool) *Call {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	c := q.first(key)
+	c, limit := q.first(key), min(ttl, maxStreak)
 	if c != nil && c.Policy == AnyOf {
-		c, othersWait = c.queue.firstIdle(), true
+		c, othersWait, limit = c.queue.firstIdle(), true, ttl
 	}
-	if c == nil || c.state != idle || othersWait && s.Over(q.Clock.Now(), ttl) {
+	if c == nil || c.state != idle || othersWait && s.Over(q.Clock.Now(), limit) {
 		return nil
 	}
 	q.Calls.Add(1) // safe during Close: c is counted in Calls, and cannot leave while mu is held

@@ -21,7 +21,7 @@
 //
 //   - A call begins: it tries at once, unless other calls are waiting or the key has a cooldown ([Queues.Wait]).
 //   - This Locker releases the lock while local calls wait: the lock is handed over to the first call
-//     ([Queues.Successor]). If other Lockers wait, hand-overs stop after eight in a row or after one TTL ([Streak]).
+//     ([Queues.Successor]). If other Lockers wait, hand-overs stop after eight in a row or after min(TTL, 1 s) ([Streak]).
 //   - This Locker releases the lock on the nodes while other Lockers wait: its calls hold back ([Queues.Released]).
 //   - The home node notifies this Locker: the first call tries at once (retrySchedule).
 //   - Another node notifies this Locker: the first call tries after one round trip, in which the home node may choose a
