@@ -5,6 +5,7 @@ package redisnode_test
 import (
 	"context"
 	"net"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -55,13 +56,19 @@ func TestConnection_SurvivesPauseOfClientProcess(t *testing.T) {
 }
 
 // The client process is frozen while a reply is in flight, and meanwhile the server closes the connection. The next request
-// must use a new connection.
+// must use a new connection. The test blocks the reader in a Receiver, because only on a socket of the kernel, not on a
+// pausedReader, does the reader send that request before it reads the end of the connection.
 func TestConnection_ClosedBehindUnreadReplyIsNotReused(t *testing.T) {
 	t.Parallel()
 	server := quorumtest.RedisServer(t)
 	plain := plainClient(t, &redis.Options{Addr: server.Addr()})
-	node, first := openPausable(t, server.Addr())
-	first.paused.Store(true)
+	node := open(t, &redis.Options{Addr: server.Addr()})
+	wantVerdict(t, ask(t, node, patience, acquire("connects")), quorum.Mine)
+	reader := blockingReceiver{blocked: make(chan struct{}), resume: make(chan struct{})}
+	resume := sync.OnceFunc(func() { close(reader.resume) })
+	defer resume()
+	node.Send(acquire("before"), time.Now().Add(patience), reader)
+	<-reader.blocked
 	b := newBurst(node, 2)
 	b.send(0, patience, acquire("on its way"))
 	testkit.Eventually(t, "the server has executed the request", func() bool { return plain.Exists(t.Context(), "on its way").Val() == 1 })
@@ -70,10 +77,19 @@ func TestConnection_ClosedBehindUnreadReplyIsNotReused(t *testing.T) {
 	// quietBeforeCheck, the time without a reply after which the node checks whether the connection is closed.
 	time.Sleep(20 * time.Millisecond)
 	b.send(1, patience, acquire("after that"))
-	close(first.resume)
+	resume()
 	b.wait(t)
 	wantVerdict(t, b.answers[0], quorum.Mine)
 	wantVerdict(t, b.answers[1], quorum.Mine)
+}
+
+// A blockingReceiver blocks the goroutine that delivers its answer until resume is closed.
+type blockingReceiver struct{ blocked, resume chan struct{} }
+
+// Receive closes blocked, and waits.
+func (r blockingReceiver) Receive(quorum.Answer) {
+	close(r.blocked)
+	<-r.resume
 }
 
 // openPausable returns a node that has completed one request, and its first connection.
