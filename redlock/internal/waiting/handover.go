@@ -38,7 +38,8 @@ func (s Streak) Next() Streak { return Streak{Since: s.Since, HandOvers: s.HandO
 //
 // If the calls accept any one of several locks, as with permits, Successor chooses the first call that has no attempt in
 // flight. It also assumes that other Lockers are waiting, because only a release on the nodes would reveal whether they are.
-// Their streak may last a whole TTL: the first call acquires released locks one at a time, which leaves many of them idle.
+// The limit maxStreak does not apply to such calls. Only the first call acquires locks that were released on the nodes, one
+// after the other, so more releases would leave many permits idle.
 //
 // Successor adds the hand-over to Calls, and the caller must call Calls.Done when the hand-over has finished. Close has to
 // wait for the hand-over even if the successor leaves in the meantime.

@@ -17,6 +17,9 @@ import (
 func (q *Queues) scheduleRetry(c *Call, failure *quorum.MissError) *watch {
 	now, rtt, random := q.Clock.Now(), q.Engine.Latency(), q.random.next()
 	w, cooldown, heldLocally := q.resume(c)
+	if failure == nil {
+		w.setHeadStart(false) // only the previous first call can have earned it
+	}
 	listens, listed := w.listens(), c.Try.Waiter != nil
 	switch {
 	case failure == nil && now.Before(cooldown):

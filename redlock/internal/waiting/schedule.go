@@ -33,6 +33,11 @@ type retrySchedule struct {
 	// back on them.
 	wakeUpLost bool
 
+	// headStart is true if the home node has chosen this call before, but its attempt failed. A Locker that cannot reach
+	// the home node of the other Lockers would lose most races against the waiter that they have chosen, because that waiter
+	// has one more node to win. With a head start, the call does not wait for its own home node. begin does not reset it.
+	headStart bool
+
 	// freed lists the nodes that have announced the current release.
 	freed []int
 	// first is when the first announcement of the current release arrived.
@@ -113,7 +118,8 @@ func (s *retrySchedule) endRelease() {
 
 // handleFreed schedules the next attempt after a node has announced a release and chosen waiter to try first:
 //   - if the key's home (preferred) node chose this Locker, the call tries at once;
-//   - if another node chose this Locker, the call first gives the home node one round trip to choose a different waiter;
+//   - if another node chose this Locker, the call first gives the home node one round trip to choose a different waiter,
+//     unless the call has a headStart;
 //   - if a different waiter was chosen, the call holds back, and tries only if that waiter has not taken the lock by then;
 //   - the call also holds back if the announcement may refer to either the previous release or a new one; see staleRank.
 func (s *retrySchedule) handleFreed(now clock.Instant, node, rank int, waiter string) {
@@ -138,7 +144,7 @@ func (s *retrySchedule) handleFreed(now clock.Instant, node, rank int, waiter st
 	switch {
 	case s.notifiedID != s.self:
 		due = s.first.Add(s.rtt + s.holdBack)
-	case s.rank == 0:
+	case s.rank == 0 || s.headStart:
 		due = now
 	}
 	s.due = min(due, s.poll)

@@ -5,8 +5,8 @@
 // the Locker that has waited longest and removes it from the list: the chosen Locker is said to be notified, or to get a
 // wake-up. The node announces its choice to the notified Locker and to the next Locker on the list.
 //
-// Nodes may choose different waiters. The choice of the key's home node wins. The home node is the preferred node for a
-// key. It is the same for all clients, unless a node is impaired for some of them; see [quorum.Engine.Home].
+// Nodes may choose different waiters. The choice of the key's home node normally wins. The home node is the preferred node
+// for a key. It is the same for all clients, unless a node is impaired for some of them; see [quorum.Engine.Home].
 //
 // To hold back is to let another Locker try first, for two to four round trips and at least 4 ms. A call that holds back
 // makes its attempt only if no other Locker has taken the lock by then.
@@ -25,7 +25,8 @@
 //   - This Locker releases the lock on the nodes while other Lockers wait: its calls hold back ([Queues.Released]).
 //   - The home node notifies this Locker: the first call tries at once (retrySchedule).
 //   - Another node notifies this Locker: the first call tries after one round trip, in which the home node may choose a
-//     different Locker (retrySchedule).
+//     different Locker. A writer does not wait for that round trip if the home node has chosen it before, but its attempt
+//     failed (retrySchedule.headStart).
 //   - A node notifies another Locker: the first call holds back (retrySchedule).
 //   - Another Locker takes the lock: the first call keeps sleeping. But if this Locker is no longer on the waiter list,
 //     the first call tries at once, to get back on the list (retrySchedule).
@@ -44,6 +45,8 @@
 //
 //   - The first reader acquires its lease: all other readers in the queue try at once (queue.admitAll).
 //   - A reader releases its lease: nothing is handed over. The nodes notify a waiter once the last reader has gone.
+//   - The home node alone refuses a writer that readers have refused before: the writer's next attempt goes to all nodes
+//     (Call.prepare).
 //   - A waiting writer acquires the lock, or the last waiting writer gives up: the Locker tells the nodes to stop reserving
 //     the lock for its writers (Queues.withdraw).
 //

@@ -143,6 +143,13 @@ func (w *watch) tryBy(at clock.Instant) {
 	w.wake()
 }
 
+// setHeadStart sets retrySchedule.headStart.
+func (w *watch) setHeadStart(on bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.schedule.headStart = on
+}
+
 // sleepUntil schedules the next attempt for the time poll at the latest. Announcements received since the last call of
 // begin may make the attempt due earlier.
 func (w *watch) sleepUntil(poll clock.Instant) {
