@@ -545,6 +545,25 @@ func TestLookAtAll_WaitsForSlowNodes(t *testing.T) {
 	})
 }
 
+// A node that has lost its data makes a held key seem free to the first majority that replies. A full semaphore would then
+// try all of its permits.
+func TestLookAtAll_WaitsForSlowNodeThatDecidesWhetherKeyIsHeld(t *testing.T) {
+	onFleet(t, 3, func(t *testing.T, f *fleet) {
+		for _, n := range f.nodes {
+			n.Delay(ms, 0)
+		}
+		f.release(f.acquire("first"))
+		f.release(f.acquire("second"))
+		f.acquire("holder")
+		time.Sleep(10 * ms) // the last node gets the key too
+		f.nodes[0].Drop(key)
+		f.nodes[1].Delay(100*ms, 0)
+		if answers, err := f.LookAtAll(t.Context(), []string{key}, terms.Timeout); err != nil || answers[0].Verdict != quorum.Other {
+			t.Errorf("LookAtAll = %+v, %v, want a held key", answers, err)
+		}
+	})
+}
+
 // When Acquire first fails on quarantined nodes, its error contains only an estimate of the remaining quarantine, and the
 // engine starts a background check for the exact time. AwaitOpening reports whether a retry could have a different result.
 // It must return true after that check, even if the check finished before AwaitOpening was called.

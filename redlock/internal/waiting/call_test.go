@@ -3,6 +3,7 @@ package waiting
 import (
 	"context"
 	"errors"
+	"strconv"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -63,6 +64,22 @@ func sleepingCall(t *testing.T) (q *Queues, c *Call, w *watch, home int) {
 	w.rtt = func() time.Duration { return time.Millisecond }
 	synctest.Wait()
 	return q, c, w, engine.Home("key")
+}
+
+// A new value on the home node usually means that the lock has changed hands. But clients that reach no other node also keep
+// changing that value, while the lock is free.
+func TestPrepare_AsksAllNodesAfterHomeNodeRefusesRepeatedly(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, c, w, _ := sleepingCall(t)
+		c.homeValue = "first holder"
+		for refusals := 1; refusals <= maxHomeRefusals; refusals++ {
+			c.remember(&quorum.MissError{Reason: quorum.Held, Holder: strconv.Itoa(refusals), AtHome: true})
+			c.prepare("us", 0, w)
+			if want := refusals < maxHomeRefusals; c.Try.HomeFirst != want {
+				t.Errorf("after %d refusals by the home node, HomeFirst = %v, want %v", refusals, c.Try.HomeFirst, want)
+			}
+		}
+	})
 }
 
 // Clients that reach only the home node keep that node locked with ever new values. A writer that asked only the home node
