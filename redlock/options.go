@@ -282,8 +282,8 @@ func WithoutToken() LeaseOption {
 // lock. The home node is the preferred node for a name, on which clients normally agree. The option prevents split votes
 // when many callers try at the same moment, for example when a cache entry has expired. The winner needs one more round
 // trip. If the home node refuses a call that does not wait, such as TryAcquire, the call checks on further nodes whether
-// the lock is really held, and tries to acquire it if not. Under contention, waiting calls query the home node first even
-// without this option. Default: off.
+// the lock is really held, and tries to acquire it if not. Under contention, waiting calls normally query the home node
+// first even without this option. Default: off.
 func WithHomeFirst() LeaseOption {
 	return leaseOption(func(c *leaseConfig) { c.homeFirst = true })
 }
