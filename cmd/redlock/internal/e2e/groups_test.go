@@ -5,6 +5,7 @@ package e2e
 import (
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -149,6 +150,16 @@ func TestCommands_WorkOnGroupsWithTLSAndPasswords(t *testing.T) {
 	}
 }
 
+// awaitHeirAge waits until the only replica of a primary has run so long that, once promoted, it may grant locks without a
+// replica of its own. A lock must still be used between this call and the failover (see docs/design/replicated-groups.md).
+func awaitHeirAge(t *testing.T, replica *topology.Server) {
+	t.Helper()
+	clitest.Await(t, "the replica has run long enough to take over from the primary", func() bool {
+		uptime, err := strconv.Atoi(replica.Client.InfoMap(t.Context(), "server").Item("Server", "uptime_in_seconds"))
+		return err == nil && uptime > 3
+	})
+}
+
 func TestCommands_DiagnosePrimaryWithOneReplica(t *testing.T) {
 	t.Parallel()
 	quorumtest.NeedsRedis(t, 7, 0, "package topology")
@@ -181,9 +192,7 @@ func TestCommands_DiagnosePrimaryWithOneReplica(t *testing.T) {
 	u.finds("", 0, "warning chained-replicas")
 	testkit.Must(t, third.Kill())
 
-	clitest.Await(t, "the replica has run long enough to take over from the primary", func() bool {
-		return !slices.Contains([]string{"0", "1", "2", "3"}, replica.Client.InfoMap(t.Context(), "server").Item("Server", "uptime_in_seconds"))
-	})
+	awaitHeirAge(t, replica.Server)
 	holder := u.hold("job")
 	testkit.Must(t, replica.Promote(t.Context()))
 	testkit.Must(t, primary.AwaitReplicas(t.Context()))

@@ -67,6 +67,9 @@ func (b breakage) predictAndTry(t *testing.T) {
 		t.Fatal("doctor must name the cause if locks do not come back")
 	}
 	in := b.setup.start(t)
+	if len(in.replicas) == 1 {
+		awaitHeirAge(t, in.replicas[0])
+	}
 	running := must(in.open()) // it stays connected, as a service does
 	t.Cleanup(func() { _ = running.Close() })
 	testkit.EventuallySucceeds(t, "the setup works", func() error {
