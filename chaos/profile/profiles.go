@@ -337,6 +337,9 @@ func withAnswerChecks(s experiment.Scenario, p Profile) experiment.Scenario {
 		Timeout: nodeDeadline(s.Load.TTL), Margin: clockError(s), Recovery: recovery,
 	}
 	a.Late = p.Network.Tail > a.Timeout
+	if s.Nodes == 1 { // the only node of a client may take longer to reply
+		a.Timeout = min(max(s.Load.TTL/4, a.Timeout), time.Second)
+	}
 	switch p.Name {
 	case "shared": // a reader may be refused because of a waiting writer, which the nodes' records do not show
 		return s
