@@ -304,11 +304,11 @@ func TestSimulation(t *testing.T) {
 	})
 }
 
-// This test runs every profile on both simulators, like TestSimulation, but with 5,000 seeds in total.
+// This test runs every profile on both simulators, like TestSimulation, but with at least 5,000 seeds in total.
 func TestProveSimulation_ViolatesNoInvariantInThousandsOfSeeds(t *testing.T) {
 	testkit.SkipUnlessFullRun(t)
 	const least, acquisitions = 5000, 200_000
-	all := simulateAll(t, least/(len(simulators)*len(profile.Profiles())))
+	all := simulateAll(t, least/(len(simulators)*len(profile.Profiles()))+1)
 	t.Log("all together:", all)
 	if os.Getenv("REDLOCK_SEEDS") == "" && (all.seeds < least || all.acquired < acquisitions) {
 		t.Errorf("%d seeds and %d acquisitions, want at least %d and %d", all.seeds, all.acquired, least, acquisitions)
