@@ -63,6 +63,7 @@ func (s *simulation) Now() time.Duration { return time.Since(s.epoch) }
 func (s *simulation) populate(sc experiment.Scenario, connect func(client, node int) link) {
 	for client := range sc.Load.Clients {
 		m := machine.New()
+		m.TimerLag = time.Duration(client) * time.Nanosecond
 		m.WallAhead = drawWallOffset(rng.New(s.seed, uint64(client), wallDraws), forgets(sc.Schedule))
 		s.machines = append(s.machines, m)
 		links := make([]link, len(s.nodes))

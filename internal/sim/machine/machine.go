@@ -23,6 +23,9 @@ type Machine struct {
 	skewed *clock.Skewed
 	// WallAhead is how far the wall clock is ahead. Set it before the machine is used.
 	WallAhead time.Duration
+	// TimerLag is how late each timer fires. In a synctest bubble, timers that are due at the same instant fire in an order
+	// that no seed controls, so machines that act in step need different lags. Set it before the machine is used.
+	TimerLag time.Duration
 
 	mu      sync.Mutex
 	rate    float64
@@ -183,6 +186,7 @@ func (t *machineTimer) Reset(d time.Duration) bool {
 	defer t.machine.mu.Unlock()
 	was := t.disarm()
 	wait := time.Duration(math.Ceil(float64(max(d, 0)) / t.machine.rate)) // in the simulation
+	wait += t.machine.TimerLag
 	t.machine.countSleep()
 	t.at, t.slept = time.Now().Add(wait), t.machine.slept
 	t.set(wait)
