@@ -129,15 +129,19 @@ func (d *draft) bounds(step time.Duration) judge.Bounds {
 		Idle:     time.Duration(recoveryShare * float64(d.Load.TTL)),
 		TTL:      d.Load.TTL,
 		Margin:   d.Load.TTL/50 + 2*time.Millisecond + step,
-		Answer:   nodeDeadline(d.Load.TTL),
+		Answer:   nodeDeadline(d.Load.TTL, d.Nodes),
 		Late:     drawnLate + d.Load.TTL/100 + d.late,
 	}
 }
 
-// nodeDeadline returns how long a node may take to reply. The formula is repeated here, so that a bug in the lock's
-// own formula does not change the test.
-func nodeDeadline(ttl time.Duration) time.Duration {
-	return min(max(ttl/20, 50*time.Millisecond), time.Second)
+// nodeDeadline returns how long one of that many nodes may take to reply. The formula is repeated here, so that a bug in
+// the lock's own formula does not change the test.
+func nodeDeadline(ttl time.Duration, nodes int) time.Duration {
+	share := ttl / 20
+	if nodes == 1 {
+		share = ttl / 4
+	}
+	return min(max(share, 50*time.Millisecond), time.Second)
 }
 
 // usualFaults are the kinds of faults that can occur at any time, and KillWiped.
@@ -334,12 +338,9 @@ func withAnswerChecks(s experiment.Scenario, p Profile) experiment.Scenario {
 		Nodes: s.Nodes, Votes: s.Nodes/2 + 1,
 		// After a single slow answer, a client may ask one node alone for 30ms.
 		Limit:   35*time.Millisecond + 20*p.Network.Most + 3*p.Network.Tail,
-		Timeout: nodeDeadline(s.Load.TTL), Margin: clockError(s), Recovery: recovery,
+		Timeout: nodeDeadline(s.Load.TTL, s.Nodes), Margin: clockError(s), Recovery: recovery,
 	}
 	a.Late = p.Network.Tail > a.Timeout
-	if s.Nodes == 1 { // the only node of a client may take longer to reply
-		a.Timeout = min(max(s.Load.TTL/4, a.Timeout), time.Second)
-	}
 	switch p.Name {
 	case "shared": // a reader may be refused because of a waiting writer, which the nodes' records do not show
 		return s

@@ -54,6 +54,6 @@ func overlappingReaders(seed uint64) experiment.Scenario {
 	s.Load.Work = load.ReadAndWrite(use, 2)
 	b := d.bounds(0)
 	b.TTL = 0 // the leases have different TTLs
-	s.Holds = append(judge.Default(b), judge.WritersGoFirst(20*time.Millisecond, wakingBound(s.Load.TTL)))
+	s.Holds = append(judge.Default(b), judge.WritersGoFirst(20*time.Millisecond, wakingBound(s.Load.TTL, s.Nodes)))
 	return s
 }

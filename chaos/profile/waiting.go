@@ -38,7 +38,7 @@ func waitingScenario(seed uint64) experiment.Scenario {
 	s := d.finish(load.LockUse{
 		Rest: 20 * time.Millisecond, Hold: 60 * time.Millisecond, Wait: 1, Hurry: 0.2, Renew: 0.02, Abandon: 0.02, Calls: 1 + d.Pick(2),
 	}, 0)
-	s.Holds = append(slices.Clip(s.Holds), judge.WaitersGetLocks(wakingBound(s.Load.TTL), s.Load.TTL))
+	s.Holds = append(slices.Clip(s.Holds), judge.WaitersGetLocks(wakingBound(s.Load.TTL, s.Nodes), s.Load.TTL))
 	return s
 }
 
@@ -46,9 +46,9 @@ func waitingScenario(seed uint64) experiment.Scenario {
 // the sum of a polling interval, 50ms for scheduling and split votes, two timeouts of a node that is asked first and
 // does not reply, and what drift adds to the lease of a dead holder. The formulas are repeated here, so that a bug in
 // the lock's own formulas does not change the test.
-func wakingBound(ttl time.Duration) time.Duration {
+func wakingBound(ttl time.Duration, nodes int) time.Duration {
 	poll := min(ttl/2, time.Second)
-	return poll + 50*time.Millisecond + 2*nodeDeadline(ttl) + ttl/50 + 2*time.Millisecond
+	return poll + 50*time.Millisecond + 2*nodeDeadline(ttl, nodes) + ttl/50 + 2*time.Millisecond
 }
 
 // failInTurn makes one node after another fail for a while, each by one of the faults.
