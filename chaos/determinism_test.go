@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"testing"
 
@@ -11,16 +12,13 @@ import (
 	"github.com/quorumlock/quorumlock/internal/sim/seeds"
 )
 
-// hashes runs the seeds on every simulator, and returns the hashes of the histories.
-func hashes(t *testing.T, seedCount int) []string {
+// hashes runs some seeds of the profiles on every simulator, and returns the hashes of the histories.
+func hashes(t *testing.T, profiles []profile.Profile) []string {
 	t.Helper()
 	var list []string
 	for _, s := range simulators {
-		for _, p := range profile.Profiles() {
-			if p.Name == "several" { // its histories are ten times as long as the others, so nearly all of them diverge somewhere
-				continue
-			}
-			for _, seed := range seeds.Selected(t, seedCount) {
+		for _, p := range profiles {
+			for _, seed := range seeds.Selected(t, repeatedSeeds) {
 				r, _ := s.play(t, seed, p.Scenario(seed), p.Network)
 				list = append(list, fmt.Sprintf("%s/%s/%d %s", s.name, p.Name, seed, r.Hash))
 			}
@@ -37,17 +35,20 @@ const printHashes = "REDLOCK_PRINT_HASHES"
 
 // Running a seed again usually produces the same history, even in another process. The test tolerates some seeds that
 // differ, because synctest fires timers that are due at the same instant in a random order. Such a reordering also changes
-// the order in which the Redis client reuses its connections. A random number that the seed does not control would make
-// nearly all seeds differ.
+// the order in which the Redis client reuses its connections. The other process runs the profiles in reverse order, so that
+// state which leaks from one run into the next makes a difference too.
 func TestProveSimulation_SameSeedRepeatsHistory(t *testing.T) {
 	if raceEnabled {
 		t.Skip("the race detector reorders goroutines on purpose")
 	}
+	// The histories of the profile "several" are ten times as long as the others, so most of them diverge somewhere.
+	profiles := slices.DeleteFunc(profile.Profiles(), func(p profile.Profile) bool { return p.Name == "several" })
 	if os.Getenv(printHashes) != "" {
-		fmt.Println(strings.Join(hashes(t, repeatedSeeds), "\n"))
+		slices.Reverse(profiles)
+		fmt.Println(strings.Join(hashes(t, profiles), "\n"))
 		return
 	}
-	first := hashes(t, repeatedSeeds)
+	first := hashes(t, profiles)
 	self, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)

@@ -59,8 +59,8 @@ func skipUnderRace(t *testing.T) {
 	}
 }
 
-// play runs a scenario in virtual time. The seed determines everything, including the random choices of the lock and,
-// on a single processor, the order of goroutines.
+// play runs a scenario in virtual time. The seed determines the faults and the random choices of the lock. A single
+// processor keeps the order of goroutines, unless timers fire at the same instant.
 func (s simulator) play(t *testing.T, seed uint64, scenario experiment.Scenario, network sim.Network) (judge.Report, experiment.History) {
 	t.Helper()
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))

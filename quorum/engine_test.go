@@ -545,8 +545,8 @@ func TestLookAtAll_WaitsForSlowNodes(t *testing.T) {
 	})
 }
 
-// A node that has lost its data makes a held key seem free to the first majority that replies. A full semaphore would then
-// try all of its permits.
+// A node that has lost its data makes a held key seem free to the first majority that replies. LookAtAll must wait for the
+// slow node then, or else a full semaphore would try all of its permits.
 func TestLookAtAll_WaitsForSlowNodeThatDecidesWhetherKeyIsHeld(t *testing.T) {
 	onFleet(t, 3, func(t *testing.T, f *fleet) {
 		for _, n := range f.nodes {

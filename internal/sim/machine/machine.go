@@ -23,8 +23,8 @@ type Machine struct {
 	skewed *clock.Skewed
 	// WallAhead is how far the wall clock is ahead. Set it before the machine is used.
 	WallAhead time.Duration
-	// TimerLag is how late each timer fires. In a synctest bubble, timers that are due at the same instant fire in an order
-	// that no seed controls, so machines that act in step need different lags. Set it before the machine is used.
+	// TimerLag is added to the duration of each timer. In a synctest bubble, simultaneous timers fire in an order that no
+	// seed controls, so machines that set timers for the same instant need different lags. Set it before the machine is used.
 	TimerLag time.Duration
 
 	mu      sync.Mutex

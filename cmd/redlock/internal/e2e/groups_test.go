@@ -150,9 +150,10 @@ func TestCommands_WorkOnGroupsWithTLSAndPasswords(t *testing.T) {
 	}
 }
 
-// awaitHeirAge waits until the only replica of a primary has run so long that, once promoted, it may grant locks without a
-// replica of its own. A lock must still be used between this call and the failover (see docs/design/replicated-groups.md).
-func awaitHeirAge(t *testing.T, replica *topology.Server) {
+// awaitEstablishedReplica waits until the only replica of a primary has run so long that, once promoted, it may grant locks
+// without a replica of its own. The caller must then use a Locker before the failover, so that the replica has a recent
+// timestamp.
+func awaitEstablishedReplica(t *testing.T, replica *topology.Server) {
 	t.Helper()
 	clitest.Await(t, "the replica has run long enough to take over from the primary", func() bool {
 		uptime, err := strconv.Atoi(replica.Client.InfoMap(t.Context(), "server").Item("Server", "uptime_in_seconds"))
@@ -192,7 +193,7 @@ func TestCommands_DiagnosePrimaryWithOneReplica(t *testing.T) {
 	u.finds("", 0, "warning chained-replicas")
 	testkit.Must(t, third.Kill())
 
-	awaitHeirAge(t, replica.Server)
+	awaitEstablishedReplica(t, replica.Server)
 	holder := u.hold("job")
 	testkit.Must(t, replica.Promote(t.Context()))
 	testkit.Must(t, primary.AwaitReplicas(t.Context()))

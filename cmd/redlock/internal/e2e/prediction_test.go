@@ -68,7 +68,7 @@ func (b breakage) predictAndTry(t *testing.T) {
 	}
 	in := b.setup.start(t)
 	if len(in.replicas) == 1 {
-		awaitHeirAge(t, in.replicas[0])
+		awaitEstablishedReplica(t, in.replicas[0])
 	}
 	running := must(in.open()) // it stays connected, as a service does
 	t.Cleanup(func() { _ = running.Close() })
