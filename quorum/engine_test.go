@@ -527,41 +527,33 @@ func TestLook_ReportsBusyProcess(t *testing.T) {
 	})
 }
 
-// LookAtAll reports the holder even if the nodes have become much slower than the measured latency.
+// LookAtAll reports the holder even if the nodes that decide have become much slower than the measured latency. Otherwise a
+// full semaphore would try all of its permits.
 func TestLookAtAll_WaitsForSlowNodes(t *testing.T) {
-	onFleet(t, 3, func(t *testing.T, f *fleet) {
-		for _, n := range f.nodes {
-			n.Delay(ms, 0)
-		}
-		f.release(f.acquire("first"))
-		f.release(f.acquire("second"))
-		f.acquire("holder")
-		for _, n := range f.nodes {
-			n.Delay(100*ms, 0)
-		}
-		if answers, err := f.LookAtAll(t.Context(), []string{key}, terms.Timeout); err != nil || answers[0].Holder != "holder" {
-			t.Errorf("LookAtAll = %+v, %v, want the lock's holder", answers, err)
-		}
-	})
-}
-
-// A node that has lost its data makes a held key seem free to the first majority that replies. LookAtAll must wait for the
-// slow node then, or else a full semaphore would try all of its permits.
-func TestLookAtAll_WaitsForSlowNodeThatDecidesWhetherKeyIsHeld(t *testing.T) {
-	onFleet(t, 3, func(t *testing.T, f *fleet) {
-		for _, n := range f.nodes {
-			n.Delay(ms, 0)
-		}
-		f.release(f.acquire("first"))
-		f.release(f.acquire("second"))
-		f.acquire("holder")
-		time.Sleep(10 * ms) // the last node gets the key too
-		f.nodes[0].Drop(key)
-		f.nodes[1].Delay(100*ms, 0)
-		if answers, err := f.LookAtAll(t.Context(), []string{key}, terms.Timeout); err != nil || answers[0].Verdict != quorum.Other {
-			t.Errorf("LookAtAll = %+v, %v, want a held key", answers, err)
-		}
-	})
+	for name, test := range map[string]struct{ slow, emptied []int }{
+		"all nodes are slow":                             {slow: []int{0, 1, 2}},
+		"one node is slow, and another has lost the key": {slow: []int{1}, emptied: []int{0}},
+	} {
+		onFleet(t, 3, func(t *testing.T, f *fleet) {
+			for _, n := range f.nodes {
+				n.Delay(ms, 0)
+			}
+			f.release(f.acquire("first"))
+			f.release(f.acquire("second"))
+			f.acquire("holder")
+			time.Sleep(10 * ms) // in virtual time; the last node gets the key too
+			for _, i := range test.emptied {
+				f.nodes[i].Drop(key)
+			}
+			for _, i := range test.slow {
+				f.nodes[i].Delay(100*ms, 0)
+			}
+			answers, err := f.LookAtAll(t.Context(), []string{key}, terms.Timeout)
+			if err != nil || answers[0].Verdict != quorum.Other || answers[0].Holder != "holder" {
+				t.Errorf("%s: LookAtAll = %+v, %v, want the lock's holder", name, answers, err)
+			}
+		})
+	}
 }
 
 // When Acquire first fails on quarantined nodes, its error contains only an estimate of the remaining quarantine, and the
